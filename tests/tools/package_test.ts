@@ -15,6 +15,7 @@ import { writeRpm } from "../../tools/package/rpm.ts";
 import { roff } from "../../tools/package/roff.ts";
 import { ROOT, textOf } from "../../tools/source_tree.ts";
 import { bascule } from "../cli/program.ts";
+import { releasedFile } from "../released/releases.ts";
 import { sh, testWhere } from "../shell.ts";
 
 const date = new Date("2026-01-01");
@@ -65,7 +66,8 @@ testWhere(
   },
 );
 
-// Breaks when a removal deletes the key or the state, or a scriptlet needs more than a shell.
+// Breaks when a removal deletes the key or the state, a scriptlet needs more than a shell, or the
+// package is unpacked beside an old agent.
 testWhere(
   "which root rpmbuild /usr/share/doc/busybox-static",
   "rpm installs, upgrades and uninstalls; key and state stay",
@@ -83,6 +85,14 @@ testWhere(
     await sh(dir, `mkdir -p var/lib/bascule; touch ${own.replaceAll("\n", " ")}`);
     assert.doesNotMatch(await rpm(`-U ${await made("1+10")}`), /bascule init|failed/);
     assert.equal(await sh(dir, "usr/bin/bascule"), "1+10\n");
+    await sh(
+      dir,
+      `mkdir -p dev usr/local/bin; touch dev/null; cp ${releasedFile("6c17572.status.json")} status
+      for name in awk cat sed sort timeout; do ln bin/sh bin/$name; done
+      printf '#!/bin/sh\\ncat /status' >usr/local/bin/bascule; chmod +x usr/local/bin/bascule`,
+    );
+    await assert.rejects(rpm(`-U ${await made("1+11")}`), /serveur-b is older than 0\.6\.0/);
+    assert.equal(await sh(dir, "rm usr/local/bin/bascule; usr/bin/bascule"), "1+10\n");
     assert.doesNotMatch(await rpm("-e bascule"), /failed/);
     assert.equal(await sh(dir, "find etc usr var -type f | sort"), own);
   },

@@ -1,7 +1,7 @@
 # The new executable has not been unpacked, so the installed one, of any release, asks the agents.
 # This is the rule of src/status/health/old_agents.ts. An agent that does not answer is no obstacle.
 nodes_with_old_agents() {
-  timeout --kill-after=2 15 "$@" </dev/null 2>/dev/null | awk -F '"' '
+  timeout -k 2 15 "$@" </dev/null 2>/dev/null | awk -F '"' '
     /^  "/ { section = $2 }
     /^  "node":/ { self = $4 }
     section != "nodes" { next }
