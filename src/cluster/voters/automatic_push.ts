@@ -3,7 +3,7 @@
  * take the file of the last push for the right one for ever, and so would a node that returns with it.
  */
 import type { ClusterRecord } from "../../protocol/messages.ts";
-import { missedPush } from "../groups/conditions/missed_push.ts";
+import { leftFile, missedPush } from "../groups/conditions/missed_push.ts";
 import { electorateFor } from "../register/electorate.ts";
 import { isFree, needsRead, startChange } from "../register/proposer.ts";
 import { hasQuorum } from "../register/quorum.ts";
@@ -44,14 +44,15 @@ export function driveAutomaticPush(state: ClusterState): void {
 function isDue(state: ReadonlyState, record: ClusterRecord): boolean {
   const { pushed, shutdown, restart, membership } = state;
   if (record.config === pushed.hash || shutdown || restart !== null) return false;
-  if (record.config === undefined && !hasMovedOn(state) && !votersToPush(state)) return false;
+  const hasFirstFile = record.config === undefined && leftFile(state) === undefined;
+  if (hasFirstFile && !votersToPush(state)) return false;
   if (!isRunByAll(state) || !hasQuorum(state) || needsAdministrator(state, record)) return false;
   const peers = pushed.nodes.flatMap(({ name }) => membership.peers.get(name) ?? []);
   const reachable = peers.filter(isAlive);
   // A node that has the pushed file on its disk is still going to apply it.
   const files = [state.file?.config.hash, ...reachable.map((peer) => peer.heartbeat!.fileHash)];
   if (record.config !== undefined && files.includes(record.config)) return false;
-  return reachable.length === peers.length || mayOmitNodes(state, record, reachable);
+  return reachable.length === peers.length || mayOmitNodes(state, reachable);
 }
 
 /**
@@ -70,11 +71,11 @@ function needsAdministrator(state: ReadonlyState, { voters, maintenance }: Clust
  */
 function mayOmitNodes(
   state: ReadonlyState,
-  { config }: ClusterRecord,
   reachable: readonly ReadonlyPeer[],
 ): boolean {
   if (!hasListened(state)) return false;
-  const haveAllLeft = config !== undefined && state.ran.includes(config) &&
+  const config = leftFile(state);
+  const haveAllLeft = config !== undefined &&
     reachable.every(({ heartbeat }) => heartbeat!.left === config);
   // Among several nodes, one has seen the last push. A single node may have left that file earlier.
   if (haveAllLeft && reachable.length > 0) return true;
@@ -84,12 +85,12 @@ function mayOmitNodes(
 }
 
 /**
- * Whether this node ran the cluster's configuration before it first ran its present one. Before the
- * first push, the node's first file stands for the cluster's. A return to an earlier file does not
- * count, because one stale copy would then form a majority with an outdated node.
+ * Whether this node ran the cluster's configuration before it first ran its present one. A return
+ * to an earlier file does not count, because one stale copy would then form a majority with an
+ * outdated node.
  */
 function hasMovedOn(state: ReadonlyState): boolean {
   const { ran, pushed } = state;
-  const left = ran.findLastIndex((hash) => hash === (knownCluster(state)?.config ?? ran[0]));
+  const left = ran.lastIndexOf(leftFile(state) ?? "");
   return left >= 0 && left < ran.indexOf(pushed.hash);
 }

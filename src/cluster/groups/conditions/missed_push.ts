@@ -93,6 +93,16 @@ function isRolledBack({ membership, pushed }: ReadonlyState, { candidates }: Gro
 }
 
 /**
+ * The hash of the cluster's configuration, if this node has run it and now has another one. Before
+ * the first push, the node's first file stands for the cluster's.
+ */
+export function leftFile(state: ReadonlyState): string | undefined {
+  const { ran, pushed } = state;
+  const former = knownCluster(state)?.config ?? ran[0];
+  return ran.find((hash) => hash === former && hash !== pushed.hash);
+}
+
+/**
  * Returns the heartbeat fields about the last push. They are also sent while a peer is unreachable,
  * because that peer may take a group as soon as it returns.
  */
@@ -100,7 +110,7 @@ export function statedPush(state: ReadonlyState): Pick<ConfigHints, "pushed" | "
   const { oldFile, ran } = state;
   const config = pushedConfig(state);
   if (config === null) {
-    const left = ran.find((hash) => hash === knownCluster(state)?.config);
+    const left = leftFile(state);
     return { ...(oldFile.length > 0 && { oldFile }), ...(left !== undefined && { left }) };
   }
   const { hash, groups } = config;
