@@ -57,7 +57,9 @@ async function checkWith(dir: string, program: string): Promise<[code: number, e
   return [code, errors];
 }
 
-testWhere("unshare -m true", "the packages refuse the same agents", async (dir) => {
+const testWithMounts = testWhere.bind(null, "unshare -m true");
+
+testWithMounts("the packages refuse the same agents", async (dir) => {
   for (const [status, expected] of CASES) {
     await Deno.writeTextFile(`${dir}/status`, JSON.stringify(status, null, 2));
     const [code, errors] = await checkWith(dir, `cat ${dir}/status`);
@@ -68,6 +70,6 @@ testWhere("unshare -m true", "the packages refuse the same agents", async (dir) 
   assert.deepEqual(await checkWith(dir, "echo no agent is listening >&2; exit 1"), [0, ""]);
 });
 
-long(testWhere)("unshare -m true", "a program that hangs does not stop a package", async (dir) => {
+long(testWithMounts)("a program that hangs does not stop a package", async (dir) => {
   assert.equal((await checkWith(dir, "trap '' TERM; sleep 1d"))[0], 0);
 });
