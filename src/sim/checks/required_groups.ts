@@ -179,7 +179,8 @@ export function isRefuge(world: Watched, owner: Machine, machine: Machine): bool
     world.file.groups.every((each) => canServe(world, machine, each));
 }
 
-function isWell({ sensors }: Machine): boolean {
+/** Whether a machine has no fault of its own that its sensors would show. */
+export function isWell({ sensors }: Machine): boolean {
   return isDeepStrictEqual(sensors.readings, GOOD_READINGS);
 }
 

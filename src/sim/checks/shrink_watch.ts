@@ -4,7 +4,7 @@ import type { Machine } from "../machine/machine.ts";
 import { isClearCut } from "./contact.ts";
 import { ownerOf } from "./health.ts";
 import { membersOf } from "./observed.ts";
-import { isEvidentlySevered, isRefuge, type Watched } from "./required_groups.ts";
+import { isEvidentlySevered, isRefuge, isWell, type Watched } from "./required_groups.ts";
 
 export class ShrinkWatch {
   readonly #world: Watched;
@@ -25,6 +25,8 @@ export class ShrinkWatch {
     const peer = machines.find((each) => each !== owner && each.disks.has(volume.name));
     this.#pair = null;
     if (owner === null || peer === undefined || !isClearCut(world)) return;
+    // The peer may have lost its own uplink since the last look, which justifies a SHRINK.
+    if (!isWell(peer)) return;
     const isSevered = owner === before?.owner && isEvidentlySevered(world, owner);
     if (
       isSevered && !membersOf(world, volume.name).includes(peer.disks.get(volume.name)!.replicaId)
