@@ -158,6 +158,13 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
     'volume?.disk === "UpToDate"',
     "volume !== null",
   ],
+  [
+    "a-cut-off-user-draws-the-group",
+    { seeds: 1, test: "tests/sim/simulation_test.ts" },
+    "cluster/groups/failures/failures.ts",
+    "awaitsPrimary(failed) && runsOnPeer(state, group)",
+    "false",
+  ],
 ];
 
 export const ATTACHMENT_MUTATIONS: readonly Mutation[] = ROWS.map(

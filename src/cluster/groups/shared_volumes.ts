@@ -27,7 +27,7 @@ import { isAlive } from "../state/peer_state.ts";
 import type { Register } from "../state/register_state.ts";
 import { groupsUsing } from "./conditions/followed_users.ts";
 import { evictIfLost } from "./eviction.ts";
-import { handlePrerequisiteRestored, markFailed } from "./failures/failures.ts";
+import { awaitsPrimary, handlePrerequisiteRestored, markFailed } from "./failures/failures.ts";
 import { holdsLease } from "./lease/lease.ts";
 import { nodeReports } from "./placement/group_location.ts";
 import { endByForce } from "./stopping/stop_group.ts";
@@ -97,9 +97,7 @@ function reasonOf(volume: string, fault: AttachmentFault): string {
 
 /** Whether the group has a ban that can end as soon as the relay reaches the Primary. */
 function isCutOff({ failures: { ban: failed } }: ReadonlyGroup, volume: string): boolean {
-  // The start_timeout may be shorter than attach_timeout.
-  return failed?.resource === `attachment:${volume}` &&
-    (failed.code === "attachment-lost" || failed.code === "start-timeout");
+  return failed?.resource === `attachment:${volume}` && awaitsPrimary(failed);
 }
 
 function assignmentOf(

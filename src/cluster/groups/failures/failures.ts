@@ -18,6 +18,7 @@ import {
   requestHeartbeat,
 } from "../../state/cluster_state.ts";
 import { type Group, isRetrying, type ReadonlyGroup } from "../../state/group_state.ts";
+import { isAlive } from "../../state/peer_state.ts";
 
 /** The maximum length of a ban, as a multiple of `failure_timeout`. */
 const MAX_BAN_FACTOR = 16;
@@ -170,6 +171,9 @@ export function clearFailure(state: ClusterState, group: Group): void {
   }
   if (cleanups > failed.cleanups) {
     forgetGroupFailures(group);
+  } else if (state.now >= failed.until && awaitsPrimary(failed) && runsOnPeer(state, group)) {
+    // The running group would be stopped for this node, which still cannot reach the Primary.
+    group.failures.ban = { ...failed, until: state.now + failureTimeout };
   } else if (state.now >= failed.until && !isRetrying(group)) {
     group.failures.ban = null;
     group.failures.countedSince = state.now;
@@ -183,6 +187,18 @@ export function clearFailure(state: ClusterState, group: Group): void {
     group.failures.ban = { ...failed, retryAt: state.now };
   } else return;
   requestHeartbeat(state);
+}
+
+/** Whether a ban ends as soon as the relay reaches the Primary of a shared volume. */
+export function awaitsPrimary({ resource, code }: Ban): boolean {
+  // The start_timeout may be shorter than attach_timeout.
+  const isTimeout = code === "attachment-lost" || code === "start-timeout";
+  return isTimeout && resource?.startsWith("attachment:") === true;
+}
+
+function runsOnPeer(state: ReadonlyState, group: ReadonlyGroup): boolean {
+  const peer = state.membership.peers.get(knownGroup(state, group)?.owner?.node ?? "");
+  return peer !== undefined && isAlive(peer);
 }
 
 function isPausing({ now }: ReadonlyState, { retryAt }: Ban): boolean {
