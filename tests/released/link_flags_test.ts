@@ -23,7 +23,7 @@ Deno.test("the link supports version 8", () => {
   assert.ok(LINK_VERSIONS.oldest <= 8 && LINK_VERSIONS.newest >= 8);
 });
 
-// Breaks when a Secondary of 0.6.0 turns its disputed blocks into dirty ones, which a resync overwrites.
+// Breaks when a Secondary of 0.6.0 turns its disputed blocks into dirty ones, which a resync may overwrite.
 Deno.test("HELLO has the flag heals", () => {
   const hellos = messagesOfReconnection().filter((message) => message.type === "HELLO");
   assert.deepEqual(hellos.map(({ heals }) => heals), [true]);
