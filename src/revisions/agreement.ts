@@ -19,7 +19,7 @@ export interface Surroundings {
   readonly running: string;
   /** Whether that is the cluster's configuration. */
   readonly isAgreed: boolean;
-  /** The reachable nodes. An agent of version 0.4.0 or earlier sends no hint. */
+  /** The reachable nodes. */
   readonly peers: readonly { readonly running: string; readonly hint?: RevisionHint | undefined }[];
 }
 

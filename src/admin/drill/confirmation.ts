@@ -18,8 +18,8 @@ export function awaitsReference(group: GroupStatus): boolean {
 }
 
 /**
- * Whether the agents will record that the group serves from a node. They cannot if that node has an
- * older version, or if no other node reaches the endpoint.
+ * Whether the agents will record that the group serves from a node. They cannot if that node has not
+ * sent its record, or if no other node reaches the endpoint.
  *
  * @param before the status of the group before the drill
  */

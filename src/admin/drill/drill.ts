@@ -198,8 +198,8 @@ export class Drill {
     if (canConfirm(before, node)) return await this.#settle(node, true);
     if (before.evidence === undefined) return null;
     this.#terminal.printLine(
-      `The drill cannot confirm that ${this.#name} serves from ${node}, because a node has an ` +
-        "older version, or no other node has reached the endpoint.",
+      `The drill cannot confirm that ${this.#name} serves from ${node}, because ${node} has ` +
+        "not sent its record yet, or no other node has reached the endpoint.",
     );
     return null;
   }

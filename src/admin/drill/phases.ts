@@ -26,13 +26,7 @@ export async function awaitOutage(
     if (events === null) return null;
     const last = lastOutage(events, group);
     const outage = last !== null && last.epoch >= epoch ? last : null;
-    // An older agent logs the move without a measurement, so there is nothing to wait for.
-    const isOlder = (node: string) =>
-      events.some((it) =>
-        it.node === node && it.group === group && it.known.epoch === outage?.epoch &&
-        it.rule === "switchover"
-      );
-    if (outage?.unreported.every(isOlder)) return outage;
+    if (outage?.unreported.length === 0) return outage;
     return isInterrupted() || waited > TIMEOUT_MS ? outage : undefined;
   });
 }
