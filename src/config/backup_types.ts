@@ -11,6 +11,8 @@ export interface Destination {
 /** A repository, with the files of its secrets. */
 export interface RepositoryPlace extends Destination {
   readonly keyFile?: string;
+  /** Set by `key_file = "none"`. */
+  readonly declinesKey?: true;
   readonly credentialsFile?: string;
 }
 

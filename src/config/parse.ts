@@ -21,7 +21,7 @@ import { hiddenFiles, withDevices } from "./groups/mounts.ts";
 import { withClusterMounts } from "./groups/cluster_mounts.ts";
 import { readNotify } from "./sections/notify.ts";
 import { checkFenceUse, type NodeSet, readNodes } from "./sections/nodes.ts";
-import { type Problem, Problems } from "./syntax/problem.ts";
+import { type Hazard, type Problem, Problems } from "./syntax/problem.ts";
 import { readTable, table, type TableReader } from "./syntax/schema.ts";
 import { readPower } from "./sections/power.ts";
 import { checkStores } from "./sections/snapshots.ts";
@@ -39,6 +39,8 @@ export interface ParsedConfig {
   readonly config?: Config;
   /** The errors and warnings, in file order. If `config` is present, they are all warnings. */
   readonly problems: readonly Problem[];
+  /** Present together with `config`. */
+  readonly hazards?: readonly Hazard[];
 }
 
 /**
@@ -62,7 +64,8 @@ export function parseConfig(
     (reader) => readRoot(reader, root, file, paths, problems),
   );
   const list = problems.list();
-  return config === undefined || problems.failed ? { problems: list } : { config, problems: list };
+  if (config === undefined || problems.failed) return { problems: list };
+  return { config, problems: list, hazards: problems.hazards };
 }
 
 function readRoot(

@@ -23,8 +23,9 @@ reports("an export that every local user can access", [
   ['size = "512MiB"', 'size = "512MiB"\nexport = "tcp://127.0.0.1:10809"'],
 ], [
   "24:10: volumes.logs.export: warning: any local user can read and write the volume at " +
-  "tcp://127.0.0.1:10809; to restrict access, use a Unix socket, or tls with client " +
-  "authentication",
+  "tcp://127.0.0.1:10809; to require credentials, set tls = " +
+  '{ psk = "/etc/bascule/nbd.psk" }, or add anonymous = true to the export if all these users ' +
+  "are trusted",
 ]);
 
 Deno.test("configuration: a TCP export accepts TLS, an allow list and a connection limit", () => {
@@ -90,8 +91,8 @@ reports("a remotely reachable export without a tls setting", [[
 ]], [
   "24:10: volumes.logs.export: tcp://192.0.2.3:10809 is reachable from other machines, but tls " +
   'is not set; write export = { address = "tcp://192.0.2.3:10809", tls = { certificate = ' +
-  '"/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, allow = ["192.0.2.0/24"] }, ' +
-  'or tls = "none" if every machine on the network is trusted',
+  '"/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem", ca = "/etc/bascule/clients.pem" }, ' +
+  'allow = ["192.0.2.0/24"] }',
 ]);
 
 reports("a remotely reachable export without an allow list", [[
@@ -144,8 +145,8 @@ reports("a boolean value for tls", [[
   'size = "512MiB"\nexport = { address = "tcp://127.0.0.1:10809", tls = true }',
 ]], [
   '24:53: volumes.logs.export.tls: write tls = { certificate = "/etc/bascule/nbd.pem", key = ' +
-  '"/etc/bascule/nbd-key.pem" }, tls = { psk = "/etc/bascule/nbd.psk" }, or tls = "none" if ' +
-  "every machine on the network is trusted",
+  '"/etc/bascule/nbd-key.pem", ca = "/etc/bascule/clients.pem" }, or tls = ' +
+  '{ psk = "/etc/bascule/nbd.psk" }',
 ]);
 
 reports("invalid keys and values in an export table", [[
@@ -164,7 +165,7 @@ reports("invalid keys and values in an export table", [[
 
 reports("an export on a replication address", [[
   'size = "512MiB"',
-  'size = "512MiB"\nexport = { address = "tcp://192.0.2.1:6941", tls = "none", allow = ["192.0.2.0/24"] }',
+  'size = "512MiB"\nexport = { address = "tcp://192.0.2.1:6941", tls = { psk = "/p" }, allow = ["192.0.2.0/24"] }',
 ]], [
   "24:10: volumes.logs.export: address 192.0.2.1:6941 is already used by " +
   "volumes.data.replicas.a.address (line 19); it can be used only once",

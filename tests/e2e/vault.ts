@@ -2,6 +2,9 @@
 import type { Cluster } from "./cluster.ts";
 import { must } from "./network.ts";
 
+/** The line that lets a backup create a repository without a key. */
+export const NO_KEY = 'key_file = "none"';
+
 /** Returns a table of the configuration. The receiver runs after the shell commands in the file `fault`. */
 export async function prepareSsh(
   { network: { directory: dir }, alpha }: Cluster,

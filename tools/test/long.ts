@@ -28,6 +28,8 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
     "tests/admin/witness_account_test.ts and tests/status/agent_problems_test.ts have the rules.",
   "tests/e2e/backup/hung_store_test.ts":
     "It waits for the timeouts of systemd. tests/snapshot/layer_test.ts shows that no write is lost.",
+  "tests/e2e/upgrade/unprotected_test.ts":
+    "tests/config/review_test.ts has the rules, and tests/e2e/backup/backup_test.ts has a refusal.",
   "tests/e2e/services/sentinel_test.ts":
     "tests/e2e/services/patroni_test.ts follows the primary of a database.",
   "tests/e2e/network/imported_routes_test.ts":

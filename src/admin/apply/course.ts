@@ -17,6 +17,7 @@ import { interruptedByMove, withDependentUnits } from "./plan/interruptions.ts";
 import { differencesOf, makePlan } from "./plan/plan.ts";
 import { afterFormats, afterMoves, afterStage } from "./plan/prediction.ts";
 import { resumedUndo } from "./plan/release.ts";
+import { reviewOf } from "./plan/review.ts";
 import { type Choices, Situation, step } from "./plan/situation.ts";
 import type { Stage } from "./plan/stage.ts";
 import { stagesOf } from "./plan/stages.ts";
@@ -106,7 +107,15 @@ async function prepareChange(ports: Ports, direct: Job): Promise<Course> {
     ? "obstacles"
     : "notes";
   const complete = { ...tested, [shown]: [...tested[shown], ...trial.notes] };
-  return { ...direct, stages, plan: withDrills(situation, complete) };
+  return { ...direct, stages, plan: withDrills(situation, withReview(situation, complete)) };
+}
+
+function withReview(situation: Situation, plan: Plan): Plan {
+  if (plan.steps.length === 0) return plan;
+  const { refusals, warnings, advice } = reviewOf(situation);
+  const isFirst = situation.hosts.every(({ history }) => history.length === 0);
+  const obstacles = [...refusals, ...plan.obstacles];
+  return { ...plan, obstacles, warnings, ...isFirst && { advice } };
 }
 
 /** Conflicts are judged once for the whole run, because each stage replaces the files. */

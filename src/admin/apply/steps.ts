@@ -147,6 +147,10 @@ export interface Plan {
   /** They follow the steps, when the run is complete and can no longer be undone. */
   readonly drills?: readonly DrillStep[];
   readonly notes: readonly string[];
+  /** The warnings of `bascule check` that the run introduces. */
+  readonly warnings?: readonly string[];
+  /** The lines about missing protections, with which the first run of a cluster ends. */
+  readonly advice?: readonly string[];
   readonly obstacles: readonly string[];
   readonly outlook: readonly Outlook[];
   readonly pending: Pending;

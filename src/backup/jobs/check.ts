@@ -1,14 +1,26 @@
 /** Checks that this node can use the configured repository. */
 import { KeyError } from "../patch.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
+import { KEY_ADVICE, lacksKey } from "../../config/sections/backup.ts";
 import { readKey } from "../secrets.ts";
 import { reportOldVersions } from "./expiry.ts";
 import { NoIdentityError } from "./memory.ts";
 import { requireOwn, requireUnused } from "./ownership.ts";
 import { type PlaceOptions, settingsOf, withRepository } from "./place.ts";
 
-/** The key file cannot be read, or its key does not fit the repository. */
+/** The key is missing or cannot be read, or it does not fit the repository. */
 export class WrongKeyError extends CommandError {}
+
+/** Throws if the configured repository, which does not exist, must not be created. */
+export function requireKeyForCreation(options: PlaceOptions): void {
+  const settings = settingsOf(options);
+  if (options.keyFile !== undefined || !lacksKey(settings)) return;
+  throw new WrongKeyError(
+    `volume ${options.volume}: no repository is created at ${settings.to}, because anyone with ` +
+      `access to it could read the backups. For [volumes.${options.volume}.backup], ` +
+      `${KEY_ADVICE}. Then run "bascule apply"`,
+  );
+}
 
 /** Throws unless the repository can be opened with the key, and belongs to the cluster. */
 export async function checkRepository(options: PlaceOptions): Promise<number> {
@@ -27,7 +39,10 @@ export async function checkRepository(options: PlaceOptions): Promise<number> {
       `warning: missing or foreign backups may not have been detected: ${error.message}`,
     );
   };
-  const ifAbsent = () => requireUnused(options).catch(unlessUnknown);
+  const ifAbsent = async () => {
+    await requireUnused(options).catch(unlessUnknown);
+    requireKeyForCreation(options);
+  };
   await withRepository({ ...options, ifAbsent }, "list", async (repository) => {
     const known = await requireOwn(options, repository).catch(unlessUnknown);
     if (known?.unasked) unlessUnknown(known.unasked);

@@ -27,6 +27,7 @@ import { allowCancel, isRecent, mayExpire, settingsInFile } from "./scheduled.ts
 import { type CopyPlan, type SnapshotSource, withNewSnapshots } from "./source.ts";
 import { warnIfUnrecorded } from "./memory.ts";
 import { requireOwn, requireUnused } from "./ownership.ts";
+import { requireKeyForCreation } from "./check.ts";
 import { expireBackups } from "./expiry.ts";
 
 /**
@@ -74,7 +75,10 @@ export async function runBackup(options: RunOptions): Promise<number> {
  */
 function backUpAll(options: RunOptions, names: string[], onBegin = () => {}): Promise<void> {
   const places = names.map((volume) => ({ ...options, volume }));
-  const guarded = places.map((place) => ({ ...place, ifAbsent: () => requireUnused(place) }));
+  const guarded = places.map((place) => ({
+    ...place,
+    ifAbsent: () => requireUnused(place).then(() => requireKeyForCreation(place)),
+  }));
   return withRepositories(guarded, "write", async (repositories) => {
     const [jobs, intact] = [[] as Job[], new Map<string, Listed[]>()];
     for (const index of new Set([names.indexOf(options.volume), ...names.keys()])) {

@@ -33,10 +33,12 @@ import { planLines } from "./plan_text.ts";
 import { describeStep, isIrreversible, type Plan } from "../../admin/apply/steps.ts";
 import { awaitHealth, conclude, currentProblems } from "../../admin/apply/verdict.ts";
 import { findVolume } from "../../config/selection.ts";
-import { durationOf, sshOptions, yesOption } from "../base/options.ts";
+import { durationOf, sshOptions, unreplicatedOption, yesOption } from "../base/options.ts";
 import { confirm } from "../base/terminal.ts";
 
 const POLL_MS = 300;
+const MISSING_PROTECTIONS =
+  'The cluster still lacks these protections. Edit the configuration, and run "bascule apply" again:';
 
 interface ApplyOptions extends SubjectOptions {
   readonly overwrite: boolean;
@@ -48,6 +50,7 @@ interface ApplyOptions extends SubjectOptions {
   readonly adopt: readonly string[];
   readonly empty: readonly string[];
   readonly ignoreChecks: boolean;
+  readonly allowsUnreplicated: boolean;
   readonly noDrill: boolean;
   readonly timeout: string | undefined;
   readonly wait: string | undefined;
@@ -131,6 +134,7 @@ export const applyCommand = defineCommand(
       description:
         message`Continue despite the problems that "bascule check --host" and the tests of ports, addresses and free space report. Disks are still checked for data.`,
     }),
+    allowsUnreplicated: unreplicatedOption,
     noDrill: option("--no-drill", {
       description:
         message`Do not test a new group by moving it to its other nodes and back. These nodes remain untested.`,
@@ -176,7 +180,7 @@ function fileOf({ file, config, release }: ApplyOptions): string | undefined {
 
 function jsonOf({ outcome, plan, error }: Report): object {
   // The rest of the plan includes the text of a configuration, which may contain secrets.
-  const { differences = [], notes = [], obstacles = [], outlook = [] } = plan ?? {};
+  const { differences = [], notes = [], warnings = [], obstacles = [], outlook = [] } = plan ?? {};
   const steps = [...plan?.steps ?? [], ...plan?.drills ?? []];
   return {
     outcome,
@@ -190,6 +194,7 @@ function jsonOf({ outcome, plan, error }: Report): object {
     outlook,
     revision: outcome === "applied" && plan!.revision || null,
     notes,
+    warnings,
     obstacles,
     error: error ?? null,
   };
@@ -246,7 +251,7 @@ async function carryOut(
   report: Report,
   { attendance, wantsUndo }: UndoOffer,
 ): Promise<number> {
-  const { choices: { release }, plan: { revision } } = job;
+  const { choices: { release }, plan: { revision, advice = [] } } = job;
   const confirmedAt = ports.now();
   report.outcome = "failed";
   await attendance.during(
@@ -268,7 +273,12 @@ async function carryOut(
   const whileAttended = attendance.whileAttended.bind(attendance);
   await drillNewGroups(ports, job, { confirmedAt, whileAttended });
   // A resync can take hours, and the nodes stay locked while it is awaited.
-  return await attendance.whileAttended(() => awaitHealth(ports, job)) ?? EXIT.done;
+  try {
+    return await attendance.whileAttended(() => awaitHealth(ports, job)) ?? EXIT.done;
+  } finally {
+    if (advice.length > 0) ports.say(MISSING_PROTECTIONS);
+    for (const line of advice) ports.say(`  ${line}`);
+  }
 }
 
 function checkCombination({ draft, target: { config } }: Subject, options: ApplyOptions): void {
@@ -309,8 +319,15 @@ function choicesOf(
     }
     adopt.set(volume, node);
   }
-  const { empty, ignoreChecks, overwrite, renumber, restore, release } = options;
-  const permits = { ignoreChecks, overwrite, renumber, drills: !options.noDrill };
+  const { allowsUnreplicated, empty, ignoreChecks, overwrite, renumber, restore, release } =
+    options;
+  const permits = {
+    allowsUnreplicated,
+    ignoreChecks,
+    overwrite,
+    renumber,
+    drills: !options.noDrill,
+  };
   return { self, draft, provenance, adopt, empty, restore, release, ...permits };
 }
 

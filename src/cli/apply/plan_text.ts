@@ -10,8 +10,9 @@ import {
 } from "../../admin/apply/steps.ts";
 import { minuteText } from "../../base/format.ts";
 
-/** The differences, the steps with their interruptions, the expected result and the notes. */
-export function planLines({ differences, steps, drills = [], notes, outlook }: Plan): string[] {
+/** The differences, the steps with their interruptions, the expected result, notes and warnings. */
+export function planLines(plan: Plan): string[] {
+  const { differences, steps, drills = [], notes, warnings = [], outlook } = plan;
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
   const isHarmless = [...steps, ...drills].every(({ interrupts }) => interrupts.length === 0);
@@ -24,6 +25,7 @@ export function planLines({ differences, steps, drills = [], notes, outlook }: P
       ...section("Afterwards:", outlook.map((each) => outlookLine(each, drills))),
     ],
     ...notes.map((text) => `Note: ${text}.`),
+    ...warnings.map((text) => `Warning: ${text}.`),
   ];
 }
 

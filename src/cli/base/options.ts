@@ -46,3 +46,9 @@ export const groupOption = option("--group", {
 export const outageOption = option("--force", {
   description: message`Continue even if a running group would be left without a node.`,
 });
+
+/** The confirmation of the hazards that no key in the configuration file accepts. */
+export const unreplicatedOption = option("--allow-unreplicated", {
+  description:
+    message`Accept a new bind mount whose source is not on a mount of its group, and a new service that starts before a mount. Their files may be missing after a failover.`,
+});

@@ -26,14 +26,17 @@ import { askAgent, askStatus, hasSocket } from "../../api/client.ts";
 import { askForced } from "../../api/forced_command.ts";
 import { outagesOf, refusalText } from "../../status/health/command_forecast.ts";
 import { openConfig } from "../../config/selection.ts";
-import { outageOption, sshOptions } from "../base/options.ts";
+import { outageOption, sshOptions, unreplicatedOption } from "../base/options.ts";
 import { printError, printLine } from "../base/output.ts";
+import { reviewPush } from "./push_review.ts";
 
 const CANNOT_RESTART =
   "the configuration was not applied, because a service would be stopped and could not start again";
 const COPIED =
   "The copied files remain on the nodes, and an agent that restarts will use them. Fix the error " +
   "and push again, or restore the previous file on every node";
+
+type PushOptions = CopyOptions & Readonly<Record<"copy" | "force" | "allowsUnreplicated", boolean>>;
 
 export const configPushCommand = defineCommand(
   "push",
@@ -62,6 +65,7 @@ export const configPushCommand = defineCommand(
         message`With --copy: skip a file that differs from node to node. May be repeated.`,
     })),
     force: outageOption,
+    allowsUnreplicated: unreplicatedOption,
     ...sshOptions,
   }),
   runConfigPush,
@@ -71,9 +75,7 @@ export const configPushCommand = defineCommand(
  * Returns exit code 0 if the configuration has taken effect, or has been stored in the cluster
  * state and waits only for the agent restarts that the command prints.
  */
-export async function runConfigPush(
-  options: CopyOptions & { readonly copy: boolean; readonly force?: boolean },
-): Promise<number> {
+async function runConfigPush(options: PushOptions): Promise<number> {
   const { copy, dryRun, sudo, sshConfig, without, except } = options;
   if (!copy && (sudo || sshConfig || without.length + except.length > 0)) {
     const text = "--without, --except, --ssh-config and --sudo require --copy";
@@ -83,6 +85,7 @@ export async function runConfigPush(
   const { hash } = config;
   const directory = runtimeDirectory(options);
   if (copy && !hasSocket(directory)) {
+    await reviewPush(config, undefined, options.allowsUnreplicated);
     await copyToNodes(config, options);
     if (dryRun) return EXIT.done;
     printLine(
@@ -93,16 +96,9 @@ export async function runConfigPush(
   const before = await askAgent(directory, "GET", "/v1/config") as ConfigStatus;
   if (before.problem !== null) throw new CommandError(before.problem, EXIT.usage);
   for (const line of differenceLines(before)) printLine(line);
+  await reviewPush(config, before, options.allowsUnreplicated);
   const status = await askStatus(directory);
-  if (before.groups !== undefined && before.refused.length === 0) {
-    printLine(
-      before.restart.length === 0
-        ? "Effect of the push:"
-        : "Effect after the agents are restarted:",
-    );
-    for (const change of before.groups) printLine(`  ${changeLine(change, status)}`);
-    for (const line of checkNewMounts(config, before, status)) printLine(line);
-  }
+  printEffects(config, before, status);
   for (const line of creationLines(config, status)) printLine(line);
   for (const line of rootWarnings(config, status)) printError(line);
   // The agent checks this too, but only after the files have been copied.
@@ -120,7 +116,7 @@ export async function runConfigPush(
     printLine("Dry run: the configuration was not applied");
     return EXIT.done;
   }
-  const pushed = askForced(directory, { type: "push", hash }, options.force === true);
+  const pushed = askForced(directory, { type: "push", hash }, options.force);
   const warnings = await pushed.catch((error) => {
     throw copy && error instanceof CommandError
       ? new CommandError(`${error.message}\n${COPIED}`)
@@ -132,6 +128,15 @@ export async function runConfigPush(
   const changes = [...before.changes.restart, ...before.changes.live];
   for (const line of outcomeLines(after, hash, changes)) printLine(line);
   return EXIT.done;
+}
+
+function printEffects(config: Config, before: ConfigStatus, status: StatusDocument): void {
+  if (before.groups === undefined || before.refused.length > 0) return;
+  printLine(
+    before.restart.length === 0 ? "Effect of the push:" : "Effect after the agents are restarted:",
+  );
+  for (const change of before.groups) printLine(`  ${changeLine(change, status)}`);
+  for (const line of checkNewMounts(config, before, status)) printLine(line);
 }
 
 /**

@@ -142,7 +142,9 @@ function diffTables(name: string, was: Table = {}, is: Table): Change[] {
   });
 }
 
-function writtenBackup({ neverVerify, ...rest }: NonNullable<Table>): NonNullable<Table> {
+function writtenBackup(backup: NonNullable<Table>): NonNullable<Table> {
+  const { neverVerify, declinesKey, ...others } = backup;
+  const rest: NonNullable<Table> = declinesKey ? { ...others, keyFile: "none" } : others;
   return rest.verify === null && !neverVerify ? { ...rest, verify: "monthly (default)" } : rest;
 }
 

@@ -39,8 +39,9 @@ export function checkSource(
         `group, with ${foreign} first`,
     );
   } else if (!around.some((path) => mounted.includes(path))) {
-    problems.warning(
+    problems.hazard(
       at,
+      { kind: "local-bind-source", subject: source },
       `the source ${source} is not on an earlier mount of this group, so its contents may not be ` +
         "replicated; move it to the file system of a volume",
     );

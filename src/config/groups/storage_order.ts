@@ -19,8 +19,9 @@ export function checkStorageOrder(
       nth > index && each.kind === "mount" && comesTooLate(each, service, resources.slice(nth))
     );
     if (mount === undefined) continue;
-    problems.warning(
+    problems.hazard(
       at,
+      { kind: "early-service", subject: service.id },
       `${service.id} starts before ${mount.id}, so any files that it opens there are the node's ` +
         `own and are not replicated; list ${service.id} after ${mount.id}`,
     );

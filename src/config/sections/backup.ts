@@ -46,6 +46,22 @@ export function bucketUrl(location: string): string | null {
   return url !== undefined && URL.canParse(url) && !/\/\.\.?(\/|$)/.test(url) ? url : null;
 }
 
+/** Whether a repository at this place would expose the data without the file's consent. */
+export function lacksKey({ to, keyFile, declinesKey }: RepositoryPlace): boolean {
+  return isRemote(to) && keyFile === undefined && !declinesKey;
+}
+
+/** Completes the messages about a repository for which {@linkcode lacksKey} is true. */
+export const KEY_ADVICE = 'create a key with "bascule backup key /etc/bascule/backup.key" and ' +
+  'add key_file = "/etc/bascule/backup.key", or add key_file = "none" for unencrypted backups';
+
+function isRemote(location: string): boolean {
+  return !location.startsWith("/");
+}
+
+const keyFile: Reader<string> = (value, problems) =>
+  value.kind === "string" && value.value === "none" ? "none" : absolutePath(value, problems);
+
 function location(mayBeBucket: boolean): Reader<string> {
   return (value, problems) => {
     const written = text(value, problems);
@@ -76,6 +92,7 @@ const transferRate: Reader<number> = (value, problems) => {
 export function readBackup(section: TomlTable, problems: Problems): BackupSettings | undefined {
   return readTable(section, problems, (reader) => {
     const destination = readRepository(reader, problems);
+    if (destination) checkEncryption(destination, section, problems);
     const schedule = readSchedule(reader, problems);
     const test = reader.optional("test", restoreTest)?.value;
     const retention = readRetention(reader);
@@ -143,7 +160,7 @@ function readRetention(
 
 function readRepository(reader: TableReader, problems: Problems): RepositoryPlace | undefined {
   const destination = readDestination(reader, true);
-  const key = reader.optional("key_file", absolutePath);
+  const key = reader.optional("key_file", keyFile);
   const isBucket = destination && bucketUrl(destination.to) !== null;
   const credentials = isBucket
     ? reader.required("credentials_file", absolutePath, '"/etc/bascule/s3.credentials"')
@@ -156,9 +173,25 @@ function readRepository(reader: TableReader, problems: Problems): RepositoryPlac
   }
   return destination && {
     ...destination,
-    ...(key && { keyFile: key.value }),
+    ...(key && (key.value === "none" ? { declinesKey: true as const } : { keyFile: key.value })),
     ...(credentials && { credentialsFile: credentials.value }),
   };
+}
+
+function checkEncryption(
+  { to, keyFile }: RepositoryPlace,
+  section: TomlTable,
+  problems: Problems,
+): void {
+  if (!isRemote(to) || keyFile !== undefined) return;
+  problems.hazard(
+    section.at,
+    { kind: "plain-repository", subject: `${section.at.key} ${to}` },
+    `without a key, anyone with access to ${to} can read the backups; ${KEY_ADVICE}. A ` +
+      "repository that already exists cannot be encrypted, so a key then needs a new location",
+    // An invalid value has already been reported.
+    section.entries.has("key_file"),
+  );
 }
 
 function readDestination(reader: TableReader, mayBeBucket: boolean): Destination | undefined {

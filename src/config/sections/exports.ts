@@ -11,7 +11,9 @@ import { lineReference, type Place, type Problems } from "../syntax/problem.ts";
 import {
   absolutePath,
   array,
+  boolean,
   fail,
+  type Field,
   integer,
   normalPath,
   type Reader,
@@ -28,6 +30,11 @@ import type { ExportConfig, IpNetwork, TcpExportConfig, TlsConfig } from "../typ
 const MAX_SOCKET_PATH = 107;
 /** Each connection that is in use needs about 100 KiB of memory. */
 const MAX_CONNECTIONS = 1024;
+
+/** The value of `tls` that messages propose. */
+const SAFE_TLS = '{ certificate = "/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem", ' +
+  'ca = "/etc/bascule/clients.pem" }';
+const SAFE_PSK = '{ psk = "/etc/bascule/nbd.psk" }';
 
 /** The other parts of the configuration, against which exports are validated. */
 export interface ExportContext {
@@ -80,13 +87,16 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
   if (value.kind !== "table") {
     const address = exportAddress(value, problems);
     if (address === undefined) return undefined;
-    return assemble(address, value, undefined, [], undefined, problems);
+    const config = assemble(address, value, undefined, [], undefined, problems);
+    if (config) checkClients(config, value.at, undefined, problems);
+    return config;
   }
   return readTable(value, problems, (reader) => {
     const address = reader.required("address", exportAddress, `"tcp://192.0.2.3:10809"`);
     const tls = reader.optional("tls", tlsValue);
     const allow = reader.optional("allow", array(network, 1, "networks"));
     const connections = reader.optional("connections", integer(1, MAX_CONNECTIONS));
+    const anonymous = reader.optional("anonymous", boolean);
     const access = readAccess(reader);
     if (address === undefined) return undefined;
     if (address.value.endpoint !== undefined && access.access !== undefined) {
@@ -98,7 +108,7 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
       );
     }
     if (address.value.endpoint === undefined) {
-      for (const [key, found] of [["tls", tls], ["allow", allow]] as const) {
+      for (const [key, found] of Object.entries({ tls, allow, anonymous })) {
         if (found === undefined) continue;
         problems.error(
           found.at,
@@ -118,9 +128,41 @@ const exportValue: Reader<ExportConfig> = (value, problems) => {
       connections?.value,
       problems,
     );
+    if (config) checkClients(config, value.at, anonymous, problems);
     return config && { ...config, ...access };
   });
 };
+
+/**
+ * `anonymous` is no part of the parsed configuration, so adding or removing it keeps the hash, and
+ * disconnects no client.
+ */
+function checkClients(
+  { address, tcp }: ExportConfig,
+  at: Place,
+  anonymous: Field<boolean> | undefined,
+  problems: Problems,
+): void {
+  if (tcp === undefined) return;
+  if (tcp.tls !== null && ("psk" in tcp.tls || tcp.tls.ca !== undefined)) {
+    if (!anonymous?.value) return;
+    return problems.error(
+      anonymous.at,
+      "tls requires credentials from every client; remove this key",
+    );
+  }
+  const who = tcp.allow.length === 0 ? "any local user" : "any user of a machine in allow";
+  const fix = tcp.tls === null
+    ? `set tls = ${SAFE_PSK}`
+    : 'add ca = "/etc/bascule/clients.pem" to tls';
+  problems.hazard(
+    at,
+    { kind: "open-export", subject: `${at.key} ${address}` },
+    `${who} can read and write the volume at ${address}; to require credentials, ${fix}, or add ` +
+      "anonymous = true to the export if all these users are trusted",
+    anonymous?.value,
+  );
+}
 
 function assemble(
   { address, path, endpoint }: Address,
@@ -137,9 +179,7 @@ function assemble(
     return fail(
       value,
       `${address} is reachable from other machines, but tls is not set; write export = { ` +
-        `address = "${address}", tls = { certificate = "/etc/bascule/nbd.pem", key = ` +
-        '"/etc/bascule/nbd-key.pem" }, allow = ["192.0.2.0/24"] }, or tls = "none" if every ' +
-        "machine on the network is trusted",
+        `address = "${address}", tls = ${SAFE_TLS}, allow = ["192.0.2.0/24"] }`,
       problems,
     );
   }
@@ -150,12 +190,6 @@ function assemble(
         `networks: export = { address = "${address}", allow = ["192.0.2.0/24"], … }`,
       problems,
     );
-  }
-  if (!reachable && typeof tls !== "object") {
-    const warned =
-      `any local user can read and write the volume at ${address}; to restrict access, use a ` +
-      "Unix socket, or tls with client authentication";
-    problems.warning(value.at, warned);
   }
   const tcp: TcpExportConfig = {
     host: endpoint.ip.text,
@@ -190,13 +224,7 @@ const exportAddress: Reader<Address> = (value, problems) => {
 const tlsValue: Reader<TlsConfig | "none"> = (value, problems) => {
   if (value.kind === "string" && value.value === "none") return "none";
   if (value.kind !== "table") {
-    return fail(
-      value,
-      'write tls = { certificate = "/etc/bascule/nbd.pem", key = "/etc/bascule/nbd-key.pem" }, ' +
-        'tls = { psk = "/etc/bascule/nbd.psk" }, or tls = "none" if every machine on the ' +
-        "network is trusted",
-      problems,
-    );
+    return fail(value, `write tls = ${SAFE_TLS}, or tls = ${SAFE_PSK}`, problems);
   }
   return value.entries.has("psk") ? preSharedKeys(value, problems) : certificates(value, problems);
 };

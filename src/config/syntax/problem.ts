@@ -26,11 +26,21 @@ export interface Problem extends Place {
   readonly isOmission?: true;
 }
 
+/** A valid setting that endangers data. `changes/review.ts` refuses a change that introduces one. */
+export interface Hazard {
+  readonly kind: "plain-repository" | "open-export" | "local-bind-source" | "early-service";
+  /** Identifies the hazard across edits of the file. */
+  readonly subject: string;
+  /** Absent if the file accepts the hazard explicitly. */
+  readonly warning?: Problem;
+}
+
 /** The position reported for problems that concern the whole file. */
 export const WHOLE_FILE: Place = { line: 0, column: 0, key: "" };
 
 /** Collects problems while a file is read. */
 export class Problems {
+  readonly hazards: Hazard[] = [];
   readonly #list: Problem[] = [];
 
   error(at: Place, message: string): void {
@@ -44,6 +54,14 @@ export class Problems {
 
   warning(at: Place, message: string): void {
     this.#list.push(problemAt("warning", at, message));
+  }
+
+  /** Records a hazard, and warns of it unless the file accepts it. */
+  hazard(at: Place, hazard: Hazard, message: string, isAccepted = false): void {
+    if (isAccepted) return void this.hazards.push(hazard);
+    const warning = problemAt("warning", at, message);
+    this.#list.push(warning);
+    this.hazards.push({ ...hazard, warning });
   }
 
   /** Whether an error, not merely a warning, was recorded. */

@@ -156,11 +156,14 @@ function wrongKeys(survey: Survey, name: string): Problem[] {
   return survey.reports("backup-key-wrong", name).map(({ node }) =>
     problem("backup-key-wrong", "volume", name, {
       at: node,
-      summary: `The backup key of volume ${name} on ${node} is wrong or unreadable`,
+      summary: `The backup key of volume ${name} on ${node} is missing, wrong or unreadable`,
       consequence: `${node} can neither make nor restore backups`,
       remedies: [remedy(
-        "Install the key of the repository",
-        manual(node, `Replace the key file. "bascule backup check ${name}" shows what is wrong`),
+        "Install the key of the repository, or create one for a new repository",
+        manual(
+          node,
+          `Correct key_file or its file. "bascule backup check ${name}" shows what is wrong`,
+        ),
       )],
     })
   );

@@ -144,6 +144,8 @@ siteTest("a lost site is rebuilt from the newest complete set of backups", async
   await admin.edit(WAL + backup("data") + backup("wal"));
   await admin.edit('s|:\\(694[12]\\)" }|:\\1", store = "/var/\\1.store" }|');
   await admin.sh("witness", "mkdir /var/vault");
+  await admin.refuses(/volumes.data.backup: without a key/, "--dry-run");
+  await admin.edit('/^to = /a key_file = "none"');
   await admin.refuses(/has no backups/, "--yes --restore");
   await admin.apply("applied");
   for (const byte of [1, 2]) {
@@ -159,6 +161,8 @@ siteTest("a lost site is rebuilt from the newest complete set of backups", async
       "systemctl disable --now bascule; rm -rf /var/{lib/bascule,data.img,wal,*.store}",
     );
   }
+  // Breaks when the file of an earlier release cannot restore its unencrypted backups.
+  await admin.edit('/^key_file = "none"/d');
   await admin.refuses(/backups of one moment/, "--yes --restore --empty wal");
   await admin.sh("node1", "bascule backup restore data 2 --to /var/data.img");
   await admin.refuses(/backups of one moment/, "--yes --restore --adopt data=node1");

@@ -91,7 +91,8 @@ siteTest("a service that is started on the passive node never serves clients", a
   await admin.init();
   for (const host of ["node1", "node2"]) await admin.sh(host, INSTALL);
   await admin.edit(RESOURCES);
-  await admin.apply("applied");
+  await admin.refuses(/the source \/var\/storage is not on .*--allow-unreplicated/);
+  await admin.apply("applied", "--yes --allow-unreplicated");
   await admin.apply("unchanged");
   // Breaks when a disabled path unit stays active, and keeps requesting a start that the gate skips.
   for (const host of ["node1", "node2"]) await admin.sh(host, "! systemctl is-active cache.path");

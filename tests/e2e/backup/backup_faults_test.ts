@@ -17,7 +17,7 @@ import {
   waitForProblem,
   waitForStores,
 } from "../snapshots.ts";
-import { prepareSsh } from "../vault.ts";
+import { NO_KEY, prepareSsh } from "../vault.ts";
 
 async function scribble(node: Node, mib: number): Promise<void> {
   const client = await node.nbd();
@@ -37,7 +37,7 @@ e2eTest(
     withCluster({ sizeMiB: 48 }, async (cluster) => {
       const { alpha, beta, network: { directory } } = cluster;
       const vault = `${directory}/vault`;
-      addStores(cluster, 'size = "8MiB"', ...await prepareSsh(cluster, "backup"));
+      addStores(cluster, 'size = "8MiB"', ...await prepareSsh(cluster, "backup"), NO_KEY);
       await must(["mount", "-t", "tmpfs", "-o", "size=3m", "vault", vault]);
       await using cleanup = new AsyncDisposableStack();
       cleanup.defer(async () => void await must(["umount", "--lazy", vault]));

@@ -13,7 +13,7 @@ import { sized } from "../../size.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
 import { e2eTest, must } from "../network.ts";
 import { addStores, digest, listed, SNAPSHOT_TOOLS, waitForStores } from "../snapshots.ts";
-import { prepareSsh } from "../vault.ts";
+import { NO_KEY, prepareSsh } from "../vault.ts";
 
 const SIZE_MIB = 12;
 
@@ -99,7 +99,7 @@ for (const family of ["backup", "offsite"] as const) {
       withCluster({ sizeMiB: SIZE_MIB }, async (cluster) => {
         const { beta, network: { directory } } = cluster;
         const contents = () => CONTENTS[family](`${directory}/vault`);
-        const setting = family === "backup" ? "keep = 2" : 'every = "24h"';
+        const setting = family === "backup" ? `keep = 2\n${NO_KEY}` : 'every = "24h"';
         addStores(cluster, 'size = "64MiB"', ...await prepareSsh(cluster, family), setting);
         // The checks of the agents start receivers too, but with a lower priority.
         const isCheck = `[ $(nice) != ${(await must(["nice"])).trim()} ]`;

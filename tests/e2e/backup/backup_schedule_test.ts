@@ -7,7 +7,7 @@ import { type Cluster, RESTART_DEADTIME, withCluster } from "../cluster.ts";
 import { e2eTest, must } from "../network.ts";
 import type { Node } from "../node.ts";
 import { addStores, listed, refused, waitForProblem, waitForStores } from "../snapshots.ts";
-import { prepareSsh } from "../vault.ts";
+import { NO_KEY, prepareSsh } from "../vault.ts";
 
 const logged = (node: Node, pattern: RegExp) =>
   node.journal().filter(({ text }) => pattern.test(text)).length;
@@ -16,7 +16,7 @@ const waitForLog = (cluster: Cluster, node: Node, pattern: RegExp) =>
 
 /** Each node's receiver first runs the shell commands that the returned function sets. */
 async function prepare(cluster: Cluster, ...settings: string[]) {
-  addStores(cluster, 'size = "16MiB"', ...await prepareSsh(cluster, "backup"), ...settings);
+  addStores(cluster, 'size = "16MiB"', ...await prepareSsh(cluster, "backup"), NO_KEY, ...settings);
   const namespace = "readlink /proc/self/ns/net";
   const beta = (await must([...cluster.beta.enter, ...namespace.split(" ")])).trim();
   return (onBeta: string, onAlpha = ":") =>

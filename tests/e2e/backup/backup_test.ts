@@ -16,7 +16,7 @@ import {
   waitForProblem,
   waitForStores,
 } from "../snapshots.ts";
-import { prepareSsh } from "../vault.ts";
+import { NO_KEY, prepareSsh } from "../vault.ts";
 
 const backup = (node: Node, what: string, ...args: string[]) =>
   must(node.command("backup", what, "data", ...args));
@@ -70,6 +70,14 @@ e2eTest(
       addStores(cluster, 'size = "32MiB"', ...await prepareSsh(cluster, "backup"), check);
       await cluster.start();
       await waitForStores(cluster, alpha);
+      // Breaks when data leaves the cluster unencrypted, although the file does not permit that.
+      assert.match(
+        (await beta.bascule("backup", "run", "data")).stderr,
+        /no repository is created/,
+      );
+      assert.deepEqual([...Deno.readDirSync(`${dir}/vault`)], []);
+      cluster.reconfigure([check, `${NO_KEY}\n${check}`]);
+      await must(alpha.command("config", "push"));
       await fill(alpha, 1, "0 9M");
       const first = await digest(alpha);
       assert.match(await backup(beta, "run"), /created backup 1 on beta; read 16 MiB/);
@@ -120,8 +128,10 @@ e2eTest(
       assert.equal(await digest(alpha), first);
       assert.ok(await cluster.sameData());
       await repairDamage(cluster);
-      await cluster.until("beta shows its restore test", async () =>
-        (await beta.volume())?.restoreTest?.backup === 1);
+      await cluster.until(
+        "beta shows its restore test",
+        async () => (await beta.volume())?.restoreTest?.backup === 1,
+      );
     }),
 );
 

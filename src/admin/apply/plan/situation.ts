@@ -32,6 +32,8 @@ export interface Choices {
   /** The node that keeps the data and the services when the cluster ends. */
   readonly release?: string | undefined;
   readonly ignoreChecks: boolean;
+  /** Whether new bind sources and services may use data that is not replicated. */
+  readonly allowsUnreplicated?: boolean;
   /** Whether the run ends with a drill of each group that it creates. */
   readonly drills?: boolean;
 }
