@@ -65,8 +65,8 @@ Version: ${version}
 Architecture: ${architecture}
 Maintainer: ${maintainer}
 Installed-Size: ${kibibytes}
-Depends: libc6 (>= 2.27), libgcc-s1 | libgcc1, procps
-Recommends: kmod, libssl3, openssh-client
+Depends: libc6 (>= 2.27), libgcc-s1 | libgcc1, libssl3 | libssl1.1, procps
+Recommends: kmod, openssh-client
 Suggests: gnutls-bin, openssh-server, resource-agents
 Section: admin
 Priority: optional

@@ -21,9 +21,10 @@ Packager: @MAINTAINER@
 AutoReqProv: no
 Requires: libc.so.6(GLIBC_2.27)(64bit)
 Requires: libgcc_s.so.1()(64bit)
+Requires: (libcrypto.so.3()(64bit) or libcrypto.so.1.1()(64bit))
 Requires: /usr/bin/kill
 Requires(pre): coreutils, gawk, sed
-Recommends: kmod, openssh-clients, openssl-libs
+Recommends: kmod, openssh-clients
 
 %description
 @DESCRIPTION@
