@@ -5,6 +5,7 @@ import {
   combinationErrors,
   configurationOf,
 } from "../../src/cli/init/answers.ts";
+import { replicasFor } from "../../src/cli/add/placement.ts";
 import { monitoringNotes } from "../../src/cli/init/monitoring.ts";
 import { writeFiles } from "../../src/cli/init/this_machine.ts";
 import { shellLine } from "../../src/base/quote.ts";
@@ -24,6 +25,26 @@ const GOOD: Answers = {
   addresses: ["192.0.2.3/24"],
 };
 const configWith = (change: Partial<Answers>) => configOf(configurationOf({ ...GOOD, ...change }));
+
+// Breaks when the loss of one network stops replication, or replication competes with the clients.
+Deno.test("a new volume has an address on each common network, and the clients' comes last", () => {
+  const servers = ["a=192.0.2.1,198.51.100.1,203.0.113.1", "b=192.0.2.2,198.51.100.2"];
+  const hostsOf = (addresses: string[]) =>
+    configWith({ servers, addresses }).volumes[0]!.replicas
+      .map((first) => [first, ...first.more ?? []].map(({ host }) => host).join());
+  assert.deepEqual(hostsOf([]), ["198.51.100.1,192.0.2.1", "198.51.100.2,192.0.2.2"]);
+  assert.deepEqual(hostsOf(["192.0.2.3/24"]), hostsOf([]));
+  assert.equal(hostsOf(["198.51.100.3/24"])[0], "192.0.2.1,198.51.100.1");
+
+  const text = configurationOf({ ...GOOD, servers });
+  const added = (text: string) => {
+    const config = configOf(text);
+    return replicasFor(config, config.nodes[1]!, undefined, [])[0]!.addresses;
+  };
+  assert.deepEqual(added(text), ["198.51.100.2:6942", "192.0.2.2:6942"]);
+  const ownCable = text.replace(/\["198\.51\.100\.(\d):6941", [^\]]*\]/g, '"10.0.0.$1:6941"');
+  assert.deepEqual(added(ownCable), ["10.0.0.2:6942", "198.51.100.2:6942", "192.0.2.2:6942"]);
+});
 
 Deno.test("init generates a valid configuration for each quorum mode", () => {
   const { groups, volumes } = configWith({});
@@ -87,18 +108,13 @@ Deno.test("init writes the monitoring that was asked for", () => {
   }
 });
 
-Deno.test("a file with the password of a fence device is private", () => {
+Deno.test("the file is private, because a password may be added later", () => {
   const folder = Deno.makeTempDirSync();
   try {
-    for (
-      const [index, [password, others]] of ([["sesame", 0], ["@/etc/x", 0o044]] as const).entries()
-    ) {
-      const file = `${folder}/${index}.toml`;
-      const fenceAgents = ["a.example.org=dummy", `b=ipmilan,password=${password}`];
-      const text = configurationOf({ ...GOOD, file, witnessNode: undefined, fenceAgents });
-      writeFiles({ ...configOf(text), file }, text);
-      assert.equal(Deno.statSync(file).mode! & 0o077, others & ~Deno.umask());
-    }
+    const file = `${folder}/bascule.toml`;
+    const text = configurationOf({ ...GOOD, file });
+    writeFiles({ ...configOf(text), file }, text);
+    assert.equal(Deno.statSync(file).mode! & 0o777, 0o600);
   } finally {
     Deno.removeSync(folder, { recursive: true });
   }

@@ -160,7 +160,7 @@ function plainDraft(config: Config, options: AddOptions): GroupDraft {
   }
   const size = options.size ?? largestVolumeOn(disk) ??
     refuse(`${disks[0]} is not a block device. Correct --disk, or specify the --size of a file`);
-  const replicas = replicasFor(config, here, options.peer)
+  const replicas = replicasFor(config, here, options.peer, addresses)
     .map((each, index) => ({ ...each, disk: disks[index] ?? disks[0]!, store }));
   return { ...group, prefer: replicas.map(({ node }) => node), volume: { name, size, replicas } };
 }

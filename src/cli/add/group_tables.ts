@@ -20,7 +20,8 @@ export type TextWithOption = readonly [text: string, option?: string];
 export interface ReplicaDraft {
   readonly node: string;
   readonly disk: string;
-  readonly address: string;
+  /** The replication addresses, in order of preference. */
+  readonly addresses: readonly string[];
   readonly metaDisk?: string | undefined;
   readonly store?: string | undefined;
 }
@@ -98,10 +99,11 @@ function comment(text: string): string {
 function volumeLines({ volume }: GroupDraft): TextWithOption[] {
   if (volume === undefined) return [];
   const table = `volumes.${tomlKey(volume.name)}`;
-  const replicas = volume.replicas.map(({ node, disk, metaDisk, store, address }) => {
-    const pairs = Object.entries({ disk, meta_disk: metaDisk, store, address })
+  const replicas = volume.replicas.map(({ node, disk, metaDisk, store, addresses }) => {
+    const pairs = Object.entries({ disk, meta_disk: metaDisk, store })
       .flatMap(([key, value]) => value === undefined ? [] : `${key} = ${tomlString(value)}`);
-    return `${tomlKey(node)} = { ${pairs.join(", ")} }`;
+    const address = addresses.length === 1 ? tomlString(addresses[0]!) : tomlArray(addresses);
+    return `${tomlKey(node)} = { ${pairs.join(", ")}, address = ${address} }`;
   });
   return [
     ...from("--name", "", `[${table}]`),

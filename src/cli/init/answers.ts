@@ -11,6 +11,7 @@ import { parseIp } from "../../config/values/address.ts";
 import { parseConfig } from "../../config/parse.ts";
 import { type PathsConfig, USUAL_DEADTIME_MS } from "../../config/types.ts";
 import { from, groupTables, type TextWithOption } from "../add/group_tables.ts";
+import { dedicatedFirst, hostsOf } from "../add/networks.ts";
 import { FENCE_AGENT_FORM, fenceAgentOf } from "./fence_option.ts";
 import { channelTables, dashboardTable, destinationError } from "./monitoring.ts";
 import { DEFAULT_PORT, isQualifiedName } from "../../config/sections/udp_link.ts";
@@ -221,12 +222,15 @@ function groupLines(answers: Answers): TextWithOption[] {
   const { cluster = DEFAULT_NAME, servers, disks, metaDisk, size = "1GiB", services } = answers;
   const { port = DEFAULT_PORT, ping = [], endpoint, mount, addresses, origin, found } = answers;
   const pair = servers.slice(0, 2).map(machineOf);
-  // Replicate over the last network that both servers have, because clients usually use the first.
-  const network = Math.min(...pair.map(({ hosts }) => hosts.length)) - 1;
-  const replicas = pair.map(({ name: node, hosts }, index) => {
-    const address = formatEndpoint({ host: hosts[network]!, port: port + 1 });
-    return { node, disk: disks[index] ?? disks[0]!, metaDisk, address };
-  });
+  const [own = [], others = []] = pair.map(({ hosts }) => hosts);
+  const links = own.slice(0, others.length).map((host, index) => [host, others[index]!] as const);
+  const networks = dedicatedFirst(links, addresses);
+  const replicas = pair.map(({ name: node }, index) => ({
+    node,
+    disk: disks[index] ?? disks[0]!,
+    metaDisk,
+    addresses: hostsOf(networks, index).map((host) => formatEndpoint({ host, port: port + 1 })),
+  }));
   // Clients use the service that starts last.
   const health = new Map([[services.at(-1) ?? "", endpoint ?? ""], ...answers.health ?? []]);
   const names = (disks.length === 0 ? servers.map(machineOf) : pair).map(({ name }) => name);

@@ -38,7 +38,7 @@ siteTest("ports, addresses, free space and placement are tested before any step"
 long(siteTest)("a rolling change that costs a node its replica undoes itself", async (admin) => {
   const pids = await setUp(admin);
   await admin.sh("node2", OCCUPY_PORT);
-  await admin.edit("s/:6941/:7000/");
+  await admin.edit("s/:6941/:7000/g");
   await admin.apply("restored", "--yes --ignore-checks");
   await admin.sh("node1", "until bascule health; do sleep 0.5; done");
   assert.equal(await admin.sh("node1", "grep -c agent-started /var/log/bascule"), "1\n");
