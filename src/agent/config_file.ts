@@ -24,8 +24,8 @@ export interface FileState {
   readonly found: Config | null;
   /** The text of a valid file. */
   readonly text?: string | undefined;
-  /** The file, if it differs only by `verify = "never"`. No push can carry that change. */
-  readonly rescheduled?: Config;
+  /** The file, if it differs only by settings that the hash omits. No push can carry them. */
+  readonly unhashed?: Config;
   readonly differences: Differences;
   /** The first error in the file, or null if the file is valid. */
   readonly problem: string | null;
@@ -79,9 +79,9 @@ export class ConfigFile {
       differences: found === null ? NONE : diffConfigs(this.#running, found, this.#node),
       problem: worst ? problemText(file, worst) : found && keyProblem(this.#running, found),
     };
-    if (config?.hash === hash && schedulesOf(config) !== schedulesOf(this.#running)) {
+    if (config?.hash === hash && unhashedSettings(config) !== unhashedSettings(this.#running)) {
       this.#running = { ...this.#running, volumes: config.volumes };
-      this.#changed({ ...this.#state, rescheduled: config });
+      this.#changed({ ...this.#state, unhashed: config });
     } else if (before.found?.hash !== found?.hash || before.problem !== this.#state.problem) {
       this.#changed(this.#state);
     }
@@ -115,6 +115,6 @@ function problemText(file: string, problem: Problem): string {
   return denial && isDeniedToWitness(file) ? `${file}: ${denial}` : formatProblem(file, problem);
 }
 
-function schedulesOf({ volumes }: Config): string {
-  return volumes.map(({ verify }) => verify.never).join();
+function unhashedSettings({ volumes }: Config): string {
+  return volumes.map(({ verify, encrypt }) => `${verify.never} ${encrypt}`).join();
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { systemGcm } from "../os/crypto/aes_gcm.ts";
 import { missesHangs } from "../config/constraints/hang_checks.ts";
 import meta from "../../deno.json" with { type: "json" };
 import {
@@ -22,7 +23,13 @@ import { formatDifferences } from "../config/changes/change_text.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
 import type { LatencyStatus } from "../status/io_status.ts";
-import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../status/types.ts";
+import type {
+  GroupStatus,
+  NodeStatus,
+  PeerStatus,
+  StatusDocument,
+  VolumeStatus,
+} from "../status/types.ts";
 import type { ConnectionState, VolumeReport } from "../volume/types.ts";
 import { type FileState, UNCHANGED } from "./config_file.ts";
 import type { WorkerReady } from "../dataplane/control/messages.ts";
@@ -79,8 +86,17 @@ export function statusDocument(
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
       const { path: device, reconnections } = volumes.device?.(name) ?? {};
+      const status = volumeStatus(
+        volume,
+        config,
+        seen,
+        volumes.report(name),
+        volumes.failure(name),
+      );
+      const attachments = volume.shared && volumes.attachments?.status(name) || [];
       return {
-        ...volumeStatus(volume, config, seen, volumes.report(name), volumes.failure(name)),
+        ...status,
+        ...cipherStatus([...status.peers, ...attachments]),
         ...engineStatus(volumes.engine?.(name) ?? null),
         ...(device && { device }),
         ...(reconnections && { reconnections }),
@@ -88,7 +104,7 @@ export function statusDocument(
           shared: {
             primary: recordOf(name, config, seen)?.owner?.node ?? null,
             ...(volumes.report(name)?.blocked && { blocked: true }),
-            attachments: volumes.attachments?.status(name) ?? [],
+            attachments,
           },
         }),
         ...volumes.snapshots?.copiesOf(name),
@@ -257,6 +273,13 @@ function groupStatus(
     why: { action, ...(to !== undefined && { to }), ...why },
     candidates: candidates.map((candidate) => ({ ...candidate, of: ping.length })),
   };
+}
+
+function cipherStatus(
+  links: readonly Pick<PeerStatus, "protection">[],
+): Pick<VolumeStatus, "slowEncryption"> {
+  const usesCipher = links.some(({ protection }) => protection && protection !== "plain");
+  return usesCipher && systemGcm() === null ? { slowEncryption: true } : {};
 }
 
 function volumeStatus(

@@ -11,6 +11,7 @@
  *
  * @module
  */
+import type { LinkProtection } from "../protocol/link_protection.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import type { ClusterConfig, VolumeConfig } from "../config/types.ts";
 import { RequestKind } from "../volume/types.ts";
@@ -32,6 +33,8 @@ export interface AttachmentStatus {
   readonly state: "attached" | "connecting" | "unresponsive" | "failed";
   /** The requests that wait for a connection. Only the attachment's own node reports them. */
   readonly waiting?: number;
+  /** How the connection to the Primary is protected. */
+  readonly protection?: LinkProtection;
   readonly reason?: string;
 }
 

@@ -187,8 +187,9 @@ function hashedBackup({ neverVerify: _, ...settings }: BackupSettings): BackupSe
 function hash(checked: Omit<Config, "file" | "hash" | "paths">, volumes: VolumeSet): string {
   const shared = {
     ...checked,
-    volumes: checked.volumes.map(({ verify: { every, repair }, ...volume }) => ({
+    volumes: checked.volumes.map(({ verify: { every, repair }, encrypt, ...volume }) => ({
       ...volume,
+      ...(encrypt && { encrypt }),
       verify: { every, repair },
       ...(volume.backup && { backup: hashedBackup(volume.backup) }),
       ...(volumes.declared.get(volume.name)?.defaultExport && { export: null }),

@@ -275,12 +275,12 @@ export interface VolumeConfig {
    * long, all requests fail. The default is the longer of one minute and 10 × deadtime.
    */
   readonly freezeLimit: number;
-  /** Whether the replication link is encrypted. By default it is not. */
-  readonly encrypt?: boolean;
   /**
-   * Whether every replication frame is authenticated. If absent, frames are authenticated only if
-   * the peer requests it.
+   * False if this node declines encryption. The hash omits that, because released versions hash it
+   * like a missing key. True makes a difference only beside 0.6.0, which encrypts only on request.
    */
+  readonly encrypt?: boolean;
+  /** Whether every frame is authenticated even on a link that is not encrypted. */
   readonly authenticate?: boolean;
   /** What the Primary does when its own disk fails. Default `detach`. */
   readonly onIoError: "detach" | "hand-over";

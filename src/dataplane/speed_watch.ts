@@ -39,7 +39,7 @@ export class SpeedWatch {
     if (this.#isPrimary && report.role !== "Primary") this.#links.forgetQuality();
     this.#isPrimary = report.role === "Primary";
     this.#hasDisk = report.disk !== "Diskless";
-    return { ...this.#links.withPathProblems(report), slow: this.#parts };
+    return { ...this.#links.withLinkStates(report), slow: this.#parts };
   }
 
   /** Returns true if the volume must be reported again. Called periodically. */

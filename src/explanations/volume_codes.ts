@@ -1,5 +1,5 @@
 /** The problems of volumes, their snapshots and their backups. */
-import { critical, LIMITS, planned, warning } from "./code_info.ts";
+import { critical, info, LIMITS, planned, warning } from "./code_info.ts";
 
 export const VOLUME_CODES = {
   "split-brain": critical(
@@ -97,6 +97,10 @@ export const VOLUME_CODES = {
     { update: "acknowledgeable", apply: "waits", traits: [] },
     "A replication network is much slower than another configured one.",
   ),
+  "encryption-slow": info(
+    { update: "ignores", apply: "ignores", traits: [] },
+    "A node encrypts or authenticates replication slowly, because it has no libcrypto.",
+  ),
   "replication-lossy": warning(
     { update: "stops", apply: "waits", traits: [] },
     "A replication network keeps losing packets.",
@@ -177,7 +181,7 @@ export const VOLUME_CODES = {
   ),
   "backup-key-wrong": warning(
     { update: "acknowledgeable", apply: "waits", traits: [] },
-    "The backup key on a node is unreadable or does not fit the repository.",
+    "The backup key on a node is missing or unreadable, or does not fit the repository.",
   ),
   "offsite-missing": warning(
     { update: "acknowledgeable", apply: "waits", traits: ["hides"] },

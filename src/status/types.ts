@@ -10,6 +10,7 @@
  *
  * @module
  */
+import type { LinkProtection } from "../protocol/link_protection.ts";
 import type { Objection, Promotion } from "../protocol/failure.ts";
 import type { Cause, Fault } from "../base/causes.ts";
 import type { ConfigStatus } from "./config_status.ts";
@@ -384,6 +385,8 @@ export interface VolumeStatus {
   /** Requests are waiting for a disk that has completed none for 10 s. */
   readonly unresponsive?: true;
   readonly slowDisk?: SlowDisk;
+  /** This node protects a link of the volume without libcrypto. */
+  readonly slowEncryption?: true;
   readonly degradedPaths?: readonly DegradedPath[];
   /** The size of the local replica in bytes, or the configured size if there is none. */
   readonly size?: number;
@@ -449,6 +452,8 @@ export interface PeerStatus {
   readonly connection?: ConnectionState;
   /** Why the replica is currently disconnected. The connection is being retried. */
   readonly why?: string;
+  /** How the link is protected, while it is open. */
+  readonly protection?: LinkProtection;
   /** A problem of the network path between the replicas. */
   readonly path?: string;
   /** The progress of a running resync. */

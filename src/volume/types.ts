@@ -9,6 +9,7 @@
  *
  * @module
  */
+import type { LinkProtection } from "../protocol/link_protection.ts";
 import type { Cause } from "../base/causes.ts";
 import type { SlowParts } from "../protocol/slow_parts.ts";
 import type { LogEvent, ReplicaReport, VolumeRecord } from "../protocol/messages.ts";
@@ -239,6 +240,8 @@ export interface PeerReport {
   readonly outOfSyncBytes: number;
   /** Why the last connection failed. It is being retried. */
   readonly why?: string;
+  /** How the link is protected, while it is open. */
+  readonly protection?: LinkProtection;
   /** Describes a problem with the network path, such as an MTU mismatch. */
   readonly path?: string;
   /** Present during a resync. */

@@ -84,6 +84,10 @@ Deno.test("a group must be stopped for the changes that would disconnect its att
   for (const next of [everywhere, moved, key("encrypt = true"), TEXT.replace("files", "other")]) {
     assert.equal(affected(TEXT, next), "files");
   }
+  for (const line of ["encrypt = false", "authenticate = true"]) {
+    assert.equal(affected(TEXT, key(line)), "");
+    assert.deepEqual(diffLines(configOf(TEXT), configOf(key(line)), "a").restart, []);
+  }
   assert.equal(affected(everywhere, `${everywhere}nodes = ["a", "b"]`), "files@c");
   const both = TEXT.replace('"192.0.2.1:6941"', '[$&, "192.0.2.1:6942"]');
   assert.equal(affected(TEXT, both) + affected(both, moved), "");

@@ -9,15 +9,21 @@ import { freePort } from "../ports.ts";
 /** A marker that cannot occur in the traffic by chance. */
 const PATTERN = new TextEncoder().encode("a very secret ledger");
 
-for (const how of ["an encrypted", "an authenticated", "a plain"]) {
-  const [encrypt, authenticate] = [how === "an encrypted", how === "an authenticated"];
-  Deno.test(`${how} link carries writes and a resync, and an observer sees ${encrypt ? "none" : "all"} of the data`, () =>
+const SETTINGS = {
+  encrypted: {},
+  authenticated: { encrypt: false, authenticate: true },
+  plain: { encrypt: false },
+};
+
+for (const [protection, settings] of Object.entries(SETTINGS)) {
+  const encrypt = protection === "encrypted";
+  Deno.test(`a link that is ${protection} carries writes and a resync, and an observer sees ${encrypt ? "none" : "all"} of the data`, () =>
     withRig(async (rig) => {
       const port = freePort();
       const proxy = new LinkProxy(port);
       proxy.watchFor = PATTERN;
       try {
-        const options = { timeout: 8000, through: proxy.port, portB: port, encrypt, authenticate };
+        const options = { timeout: 8000, through: proxy.port, portB: port, ...settings };
         const pair = await Pair.start(rig, options);
         await pair.promote(pair.a);
         await pair.connected();
@@ -44,6 +50,9 @@ for (const how of ["an encrypted", "an authenticated", "a plain"]) {
           await client.flush();
           pair.assertSame();
           assert.equal(proxy.seen, !encrypt);
+          for (const { report } of [pair.a, pair.b]) {
+            assert.equal(report.peers[0]!.protection, protection);
+          }
         } finally {
           await client.close();
         }
@@ -53,18 +62,24 @@ for (const how of ["an encrypted", "an authenticated", "a plain"]) {
     }));
 }
 
-for (
-  const [key, said] of [["encrypt", /could not be decrypted/], [
-    "authenticate",
-    /failed its authentication test|invalid message header/,
-  ]] as const
-) {
-  Deno.test(`with ${key}, a flipped bit ends the session and is not written to disk`, () =>
+const DAMAGE_REPORTS = [
+  ["encrypted", /could not be decrypted/],
+  ["authenticated", /failed its authentication test|invalid message header/],
+  ["plain", /failed its checksum test|invalid message header/],
+] as const;
+
+for (const [protection, said] of DAMAGE_REPORTS) {
+  Deno.test(`on a link that is ${protection}, a flipped bit ends the session and is not written to disk`, () =>
     withRig(async (rig) => {
       const port = freePort();
       const proxy = new LinkProxy(port);
       try {
-        const options = { timeout: 8000, through: proxy.port, portB: port, [key]: true };
+        const options = {
+          timeout: 8000,
+          through: proxy.port,
+          portB: port,
+          ...SETTINGS[protection],
+        };
         const pair = await Pair.start(rig, options);
         await pair.promote(pair.a);
         await pair.connected();

@@ -96,7 +96,7 @@ export class Replica {
       io: options.io ?? "buffered",
       timeout: options.timeout ?? 2000,
       freezeLimit: options.freezeLimit ?? 60_000,
-      encrypt: options.encrypt === true,
+      ...(options.encrypt !== undefined && { encrypt: options.encrypt }),
       authenticate: options.authenticate === true,
       onIoError: "detach",
       diskTimeout: options.diskTimeout ?? Infinity,

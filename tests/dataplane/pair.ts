@@ -182,7 +182,7 @@ export class Pair {
       ...(engine === undefined ? {} : { engine }),
       ...(protocol === undefined ? {} : { protocol }),
       ...(io === undefined ? {} : { io }),
-      ...(this.#options.encrypt === true ? { encrypt: true } : {}),
+      ...(this.#options.encrypt !== undefined && { encrypt: this.#options.encrypt }),
       authenticate: this.#options.authenticate === true,
       ...(this.#options.threads && { threads: this.#options.threads }),
       ...(freezeLimit === undefined ? {} : { freezeLimit }),

@@ -52,9 +52,9 @@ async function switchOver(pair: Pair): Promise<void> {
 }
 
 const PROTECTIONS = {
-  plain: {},
-  encrypted: { encrypt: true },
-  authenticated: { authenticate: true },
+  plain: { encrypt: false },
+  encrypted: {},
+  authenticated: { encrypt: false, authenticate: true },
 };
 
 for (const [name, options] of Object.entries(PROTECTIONS)) {
@@ -80,7 +80,7 @@ for (const isClosed of [false, true]) {
 }
 
 Deno.test("a switchover connects again if the prepared connections were cut", () =>
-  withSuccessor({ encrypt: true }, async (pair, first, second) => {
+  withSuccessor({}, async (pair, first, second) => {
     await prepare(pair, first, second);
     first.cut();
     second.cut();

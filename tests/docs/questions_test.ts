@@ -41,7 +41,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["How do I monitor with Zabbix?", "Zabbix", /Required status codes/],
   ["Can alerts call a webhook?", "webhook", /\[notify\.channels\./],
   ["Which ports must the firewall allow?", "firewall", /UDP 6940/],
-  ["Is the traffic encrypted?", "encryption", /encrypt = true/],
+  ["Is the traffic encrypted?", "encryption", /Replication is encrypted/],
   ["How do I rotate the key?", "key rotation", /bascule config rotate-key/],
   ["What if the MTU differs?", "MTU mismatch", /same MTU/],
   ["Why does umount fail?", "target is busy", /lazy unmount/],

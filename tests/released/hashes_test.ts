@@ -40,6 +40,14 @@ for (const [file, hash] of Object.entries(HASHES)) {
   });
 }
 
+// Breaks when a node that declines encryption disagrees with a released one about the same file.
+Deno.test("encrypt = false is read, but has the hash of a missing key", () => {
+  const text = Deno.readTextFileSync(releasedFile("483b1a72.toml"));
+  const declining = configOf(text.replace("[volumes.data]\n", "$&encrypt = false\n"));
+  assert.equal(declining.volumes[0]!.encrypt, false);
+  assert.equal(declining.hash, HASHES["483b1a72.toml"]);
+});
+
 // Breaks when the id of a resource changes, so that two versions do not see that they share it.
 Deno.test("the digests of the resources are the released ones", () => {
   assert.deepEqual(layoutOf(read("formats/every_default.toml")), {

@@ -16,6 +16,14 @@ Deno.test("the problem of a slow disk names the node, the disk and both latencie
   assert.match(metricsText({ ...HEALTHY, ...change }), /volume_disk_slow{volume="data"} 1/);
 });
 
+Deno.test("slow encryption is reported with both remedies, and is no alarm", () => {
+  // Breaks when an upgrade slows a node down without a word, or makes a healthy cluster DEGRADED.
+  const change = volume({ slowEncryption: true });
+  assert.equal(ids(change), "OK encryption-slow:node1");
+  const steps = first(change).remedies.map(({ steps }) => steps[0]!.text);
+  assert.match(steps.join("\n"), /libssl3.*\n.*encrypt = false/);
+});
+
 Deno.test("the problem of a replication path states whether the path is still in use", () => {
   // Breaks when a path that was left is described as delaying writes, or the reverse.
   const path = { peer: "node2", address: "192.0.2.2:6941" };

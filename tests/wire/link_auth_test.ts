@@ -195,11 +195,11 @@ Deno.test("an older peer is refused in both roles, with the intermediate step of
   assert.deepEqual(answers.map(({ send }) => send.length), [0, 0]);
 });
 
-Deno.test("an encrypted link gets new keys for each connection, and both ends must enable encryption", () => {
+Deno.test("an encrypted link gets new keys for each connection", () => {
   const sendKey = () => {
     const [one, two] = [
-      initiator({ a: { encrypt: true } }, crypto.getRandomValues(new Uint8Array(32))),
-      acceptor({ b: { encrypt: true } }, crypto.getRandomValues(new Uint8Array(32))),
+      initiator({}, crypto.getRandomValues(new Uint8Array(32))),
+      acceptor({}, crypto.getRandomValues(new Uint8Array(32))),
     ];
     const a = one.consume(two.consume(one.opening).send);
     const b = two.consume(a.send);
@@ -210,14 +210,6 @@ Deno.test("an encrypted link gets new keys for each connection, and both ends mu
     return a.encryption.send;
   };
   assert.notDeepEqual(sendKey(), sendKey());
-  const { a } = converse();
-  assert.ok(a.outcome === "ok" && a.encryption === null);
-  const wants = initiator({ a: { encrypt: true } });
-  assert.equal(reasonOf(acceptor().consume(wants.opening)), "encryption");
-  const plain = initiator();
-  const refused = acceptor({ b: { encrypt: true } }).consume(plain.opening);
-  assert.equal(reasonOf(refused), "encryption");
-  assert.match((plain.consume(refused.send) as { detail: string }).detail, /encrypt = true/);
 });
 
 Deno.test("random bytes never complete the handshake or cause an exception", () => {
@@ -249,23 +241,39 @@ Deno.test("the handshake throws on invalid arguments and on use after it has end
   assert.throws(() => two.consume(new Uint8Array([1])), /over/);
 });
 
-Deno.test("frames are authenticated if either end requests it, unless the link is encrypted", () => {
-  const wants = { authenticate: true };
-  for (const ends of [{ a: wants }, { b: wants }, { a: wants, b: wants }]) {
-    const { a, b } = converse(ends);
-    assert.ok(a.outcome === "ok" && b.outcome === "ok" && a.proofs && !a.encryption);
-    assert.deepEqual(b.proofs, { send: a.proofs.receive, receive: a.proofs.send });
-    assert.notDeepEqual(a.proofs.send, a.proofs.receive);
+const PLAIN = { encrypt: false };
+const PROVED = { encrypt: false, authenticate: true };
+
+// Breaks when one node alone can turn encryption off, or when the ends disagree about the result.
+Deno.test("a link is encrypted unless both ends decline, and then authenticated if either asks", () => {
+  const settings = [{}, { encrypt: true }, { authenticate: true }, PLAIN, PROVED];
+  for (const one of settings) {
+    for (const other of settings) {
+      const { a, b } = converse({ a: one, b: other });
+      assert.ok(a.outcome === "ok" && b.outcome === "ok");
+      const declines = [one, other].every((each) => each === PLAIN || each === PROVED);
+      const used = declines ? "proofs" : "encryption";
+      assert.equal(a[declines ? "encryption" : "proofs"], null);
+      assert.equal(a[used] === null, one === PLAIN && other === PLAIN);
+      for (const keys of ["proofs", "encryption"] as const) {
+        assert.deepEqual(b[keys], a[keys] && { send: a[keys].receive, receive: a[keys].send });
+      }
+    }
   }
-  for (const ends of [{}, { a: { ...wants, encrypt: true }, b: { encrypt: true } }]) {
-    const { a, b } = converse(ends);
-    assert.ok(a.outcome === "ok" && b.outcome === "ok" && !a.proofs && !b.proofs);
-  }
-  assert.equal(reasonOf(converse({ a: wants, b: { encrypt: true } }).b), "encryption");
 });
 
-Deno.test("an end that requires authenticated frames cannot be downgraded to plain frames", () => {
-  const one = initiator({ a: { authenticate: true } });
-  const withoutFlag = one.opening.with(-1, 0);
-  assert.equal(reasonOf(one.consume(acceptor().consume(withoutFlag).send)), "proof");
+// Breaks when a third party can turn encryption off by changing the handshake in transit.
+Deno.test("a changed version or request fails the handshake", () => {
+  const olderOffer = initiator();
+  const answer = acceptor().consume(olderOffer.opening.with(11, 8)).send;
+  assert.equal(reasonOf(olderOffer.consume(answer)), "proof");
+
+  const challenge = acceptor().consume(initiator({ a: PLAIN }).opening).send;
+  for (const changed of [challenge.with(9, 8), challenge.with(-33, 0)]) {
+    assert.equal(reasonOf(initiator({ a: PLAIN }).consume(changed)), "proof");
+  }
+
+  const [one, two] = [initiator(), acceptor({ b: PLAIN })];
+  const proof = one.consume(two.consume(one.opening).send).send;
+  assert.equal(reasonOf(two.consume(proof.with(-33, 0))), "proof");
 });

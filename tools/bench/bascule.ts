@@ -105,6 +105,7 @@ export interface PlaneOptions {
   readonly nodes: readonly string[];
   /** Default `auto`. */
   readonly alExtents?: number;
+  /** Without it, each version of bascule uses its own default. */
   readonly encrypt?: boolean;
   readonly authenticate?: boolean;
   /** Runs the volume in the kind of thread that many volumes share. */
@@ -158,7 +159,7 @@ export function benchVolume(options: PlaneOptions): VolumeConfig {
     timeout: 10_000,
     onIoError: "detach",
     alExtents: options.alExtents ?? "auto",
-    encrypt: options.encrypt === true,
+    ...(options.encrypt !== undefined && { encrypt: options.encrypt }),
     authenticate: options.authenticate === true,
     resync: DEFAULT_RESYNC,
     verify: { every: null, repair: false },

@@ -21,8 +21,8 @@ const USAGE = "deno task bench costs [--rounds N] [--among PATTERN] [--only PATT
 const VOLUMES: Record<string, Partial<PlaneOptions>> = {
   "one copy": { nodes: ["a"] },
   "two copies": {},
-  "two, authenticate": { authenticate: true },
-  "two, encrypt": { encrypt: true },
+  "two, authenticate": { encrypt: false, authenticate: true },
+  "two, plain": { encrypt: false },
 };
 
 /** The number of requests per round and the fio options of each workload. */

@@ -1,7 +1,7 @@
 /**
  * `deno task bench al` measures the cost of volume settings. For several values of `al_extents`, it
  * measures random 4 KiB writes to a volume that has many more extents than the activity log holds.
- * It also measures writes to a replicated volume with and without `encrypt = true`, and with a
+ * It also measures writes to a replicated volume with and without encryption, and with a
  * `meta_disk`. Rounds are interleaved, and the figures are medians.
  *
  * @module

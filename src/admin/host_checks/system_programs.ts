@@ -45,11 +45,12 @@ export function restrictionsOf(config: Config, node: string): string[] {
         "with /etc/hosts and DNS, and security updates of glibc require a new bascule executable",
     );
   }
-  const guarded = volumesOn(config, node).find((volume) => volume.encrypt || volume.authenticate);
+  const guarded = volumesOn(config, node).find(usesCipher);
   if (guarded !== undefined && systemGcm() === null) {
     found.push(
       `volumes.${guarded.name}: ${node} has no libcrypto that was built for glibc, so encrypted ` +
-        "or authenticated replication is much slower. If the system uses glibc, install OpenSSL",
+        "or authenticated replication is much slower. If the system uses glibc, install OpenSSL. " +
+        "Otherwise, set encrypt = false if the replication network is trusted",
     );
   }
   for (const [subject, mount] of mountsOn(config, node)) {
@@ -60,6 +61,11 @@ export function restrictionsOf(config: Config, node: string): string[] {
     );
   }
   return found;
+}
+
+function usesCipher({ replicas, shared, encrypt, authenticate }: VolumeConfig): boolean {
+  const hasLink = replicas.length > 1 || shared !== undefined;
+  return hasLink && (encrypt !== false || authenticate === true);
 }
 
 function missingChecker({ type }: MountResource): string | undefined {

@@ -1,6 +1,6 @@
 /** The main thread's side of this node's attachment to one shared volume. */
-import type { RelayMessage } from "../../dataplane/attachments/messages.ts";
-import type { RelayCommand, RelayStatus } from "../../attachment/relay_types.ts";
+import type { LinkedStatus, RelayMessage } from "../../dataplane/attachments/messages.ts";
+import type { RelayCommand } from "../../attachment/relay_types.ts";
 import { tryRemove } from "../../os/best_effort.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import type { VolumeEvents, VolumesInit } from "./volume_ports.ts";
@@ -12,6 +12,7 @@ import type { IoSnapshot } from "../../dataplane/memory/io_stats.ts";
 import type { VolumeControl } from "../../resource/kind.ts";
 import { orAborted } from "../../resource/kinds/volume.ts";
 import { addressesOf, keysCommand, LOOPBACK } from "../../dataplane/control/handle.ts";
+import { withUnhashed } from "../../config/changes/volume_changes.ts";
 import { primaryGroupName } from "../../config/constraints/shared.ts";
 import { changesAccess, grantAccess, renewAccess } from "./export_access.ts";
 import { noteAbout } from "../../attachment/types.ts";
@@ -29,7 +30,7 @@ export interface AttachmentParts extends VolumesInit {
 /** Controls the Worker of the relay and the kernel's device. */
 export class Attachment {
   device: KernelDevice | null;
-  status: RelayStatus | null = null;
+  status: LinkedStatus | null = null;
   /** The export and the device belong to the attachment, from `inherit` or `open` until `close`. */
   isInUse = false;
   readonly #parts: AttachmentParts;
@@ -118,6 +119,12 @@ export class Attachment {
     }
     if (this.#served && changesAccess(before, volume.export)) this.#renewAccess();
     this.follow();
+  }
+
+  /** Applies the settings of `saved` that no push carries. */
+  followUnhashed(saved: VolumeConfig): void {
+    this.#volume = withUnhashed(this.#volume, saved);
+    this.#worker?.tune(this.#cluster, this.#volume, this.#parts.node);
   }
 
   #renewAccess(): void {

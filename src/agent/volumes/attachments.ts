@@ -60,6 +60,11 @@ export class Attachments {
     }
   }
 
+  /** Applies `encrypt = false` of a file that is otherwise the running one. */
+  followUnhashed({ volumes }: Config): void {
+    for (const volume of volumes) this.of(volume.name)?.followUnhashed(volume);
+  }
+
   /** Passes the cluster's changed keys to the attachments. */
   rekey(): void {
     for (const { attachment } of this.#own.values()) attachment.follow();

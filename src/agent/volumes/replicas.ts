@@ -4,6 +4,7 @@
  * If a Worker crashes or cannot open its disk, the volume is reported as Diskless and retried. The
  * agent therefore needs no restart after `bascule volume create` or when a disk returns.
  */
+import { unhashedChanges, withUnhashed } from "../../config/changes/volume_changes.ts";
 import type { Cause } from "../../base/causes.ts";
 import { aboutVolume } from "../../base/phrases.ts";
 import { groupWithVolume } from "../../config/constraints/group_transition.ts";
@@ -88,16 +89,22 @@ export class Replicas {
     this.#share.follow(most, this.managed.keys());
   }
 
-  /** Applies the schedules of scrubs in a configuration that is otherwise the running one. */
-  reschedule(config: Config): void {
-    for (const { name, verify } of config.volumes) {
-      const managed = this.managed.get(name);
-      const group = groupWithVolume(this.#init.config, name);
-      if (managed === undefined || managed.config.verify.never === verify.never) continue;
-      this.#tune(managed, { ...managed.config, verify }, group);
-      const text = `scheduled scrubs are now ${verify.never ? "disabled" : "enabled"} on ` +
-        `${this.#init.node}, because ${config.file} has changed`;
-      this.#note(managed, "info", "config", text);
+  /** Applies `verify = "never"` and `encrypt = false` of a file that is otherwise the running one. */
+  followUnhashed({ file, volumes }: Config): void {
+    const { config, node } = this.#init;
+    for (const volume of volumes) {
+      const managed = this.managed.get(volume.name);
+      if (managed === undefined) continue;
+      const changes = unhashedChanges(managed.config, volume);
+      if (changes.length === 0) continue;
+      this.#tune(
+        managed,
+        withUnhashed(managed.config, volume),
+        groupWithVolume(config, volume.name),
+      );
+      for (const change of changes) {
+        this.#note(managed, "info", "config", `${change} on ${node}, because ${file} has changed`);
+      }
     }
   }
 

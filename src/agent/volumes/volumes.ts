@@ -55,6 +55,12 @@ export class Volumes {
     this.snapshots.follow(config);
   }
 
+  /** Applies a file that has the hash of the running configuration. */
+  followUnhashed(config: Config): void {
+    this.replicas.followUnhashed(config);
+    this.attachments.followUnhashed(config);
+  }
+
   /** Passes the cluster's changed keys to all Workers. */
   rekey(): void {
     this.attachments.rekey();

@@ -284,6 +284,10 @@ export function volumeLines(volumes: readonly VolumeStatus[], status: StatusDocu
     ...volumes.flatMap(({ name, device }) =>
       device ? [`volume ${name} is ${device} on ${node}`] : []
     ),
+    ...volumes.flatMap(({ name, peers }) =>
+      peers.filter(({ protection }) => protection)
+        .map((peer) => `volume ${name}: the link to ${peer.node} is ${peer.protection}`)
+    ),
     ...volumes.flatMap((each) => attachmentLines(each, node)),
     ...volumes.flatMap(sizeLines),
     ...volumes.flatMap(ioLines),

@@ -182,8 +182,9 @@ function readIo(reader: TableReader): Pick<VolumeConfig, "io" | "ownThread"> {
 }
 
 function readProtection(reader: TableReader): Pick<VolumeConfig, "encrypt" | "authenticate"> {
+  const encrypt = reader.optional("encrypt", boolean)?.value;
   return {
-    ...(reader.optional("encrypt", boolean)?.value && { encrypt: true }),
+    ...(encrypt !== undefined && { encrypt }),
     ...(reader.optional("authenticate", boolean)?.value && { authenticate: true }),
   };
 }

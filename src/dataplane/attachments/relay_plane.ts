@@ -2,7 +2,7 @@
  * The Worker of a relay. It serves the export of a shared volume, and reaches the Primary by the same
  * kind of link as a replica does. If the Primary is on the same node, cached reads bypass that link.
  */
-import type { RelayInit, RelayMessage, RelayWorkerCommand } from "./messages.ts";
+import type { LinkedStatus, RelayInit, RelayMessage, RelayWorkerCommand } from "./messages.ts";
 import { exemptFromWriteback } from "../../os/process/scheduling.ts";
 import { type AttachmentSettings, noteAbout } from "../../attachment/types.ts";
 import { type ExportHost, ExportServer } from "../clients/export_server.ts";
@@ -12,7 +12,7 @@ import { Relay } from "../../attachment/relay.ts";
 import { Replication } from "../peers/replication.ts";
 import { CommandReceiver } from "../control/command_receiver.ts";
 import { boottimeMs } from "../../os/clock.ts";
-import type { RelayIo, RelayStatus } from "../../attachment/relay_types.ts";
+import type { RelayIo } from "../../attachment/relay_types.ts";
 import { createEngine } from "../../os/io/create_engine.ts";
 import { DRAIN_TIMEOUT_MS, Operations } from "../memory/operations.ts";
 import { payloadPool } from "../clients/client_memory.ts";
@@ -58,7 +58,7 @@ class RelayPlane {
    * The next turn must not wait: buffers were freed, or the relay has left work for other parts.
    */
   #hasWork = false;
-  #status: RelayStatus | null = null;
+  #status: LinkedStatus | null = null;
   isOver = false;
 
   constructor(init: RelayInit, post: (message: RelayMessage) => void) {
@@ -136,9 +136,12 @@ class RelayPlane {
 
   #report(): void {
     const [was, status] = [this.#status, this.#relay.status];
+    const protection = this.#links.protectionOf(PRIMARY);
     const isSame = was?.state === status?.state && was?.epoch === status?.epoch &&
       was?.waiting === status?.waiting && was?.reason === status?.reason;
-    if (!isSame) this.#post({ type: "status", status: this.#status = status });
+    if (isSame && (status === null || was?.protection === protection)) return;
+    this.#status = status && { ...status, ...(protection && { protection }) };
+    this.#post({ type: "status", status: this.#status });
   }
 
   #handleCommand(command: RelayWorkerCommand): void {
@@ -153,6 +156,7 @@ class RelayPlane {
         if (command.device) exemptFromWriteback();
         this.#relay.settings = command.settings;
         this.#links.useTimeout(command.settings.redialAfter);
+        this.#links.useProtection(command);
         return this.#exports.follow(command.export);
       case "client":
         return this.#exports.adopt(command.client);

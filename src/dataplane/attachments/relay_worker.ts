@@ -18,6 +18,16 @@ const CHECK_INTERVAL = 1000;
 /** A busy machine may need this many additional milliseconds to load the Worker. */
 const LOADING_TIME = 30_000;
 
+/** The settings of the volume that a running relay can change. */
+function tuningOf(volume: VolumeConfig) {
+  return {
+    encrypt: volume.encrypt,
+    authenticate: volume.authenticate === true,
+    export: exportInit(volume, false),
+    device: volume.device !== undefined,
+  };
+}
+
 /** Starts the Worker and sends commands to it. No message is delivered after `ended` or `fatal`. */
 export class RelayWorker {
   readonly stats = new IoStats();
@@ -56,10 +66,7 @@ export class RelayWorker {
       type: "relay",
       settings,
       cluster: cluster.name,
-      encrypt: volume.encrypt === true,
-      authenticate: volume.authenticate === true,
-      export: exportInit(volume, false),
-      device: volume.device !== undefined,
+      ...tuningOf(volume),
       size: volume.size,
       orders: this.#pipe.workerEnd,
       lease: this.#lease.buffer,
@@ -91,8 +98,7 @@ export class RelayWorker {
   tune(cluster: ClusterConfig, volume: VolumeConfig, node: string): void {
     const settings = attachmentSettings(cluster, volume, node);
     this.#attachTimeout = settings.attachTimeout;
-    const device = volume.device !== undefined;
-    this.send({ type: "tune", settings, export: exportInit(volume, false), device });
+    this.send({ type: "tune", settings, ...tuningOf(volume) });
   }
 
   /** Hands over the connection of the kernel's device. */

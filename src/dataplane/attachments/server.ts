@@ -2,7 +2,7 @@
 import type { ExportHost } from "../clients/export_server.ts";
 import type { LogEvent } from "../../protocol/messages.ts";
 import { MAX_NODES } from "../../config/types.ts";
-import { type AttachmentSettings, WINDOW } from "../../attachment/types.ts";
+import { type AttachmentSettings, type AttachmentStatus, WINDOW } from "../../attachment/types.ts";
 import { Admission } from "../../attachment/admission.ts";
 import type { ReplicaLink } from "../peers/replica_link.ts";
 import type { BufferPool } from "../memory/buffers.ts";
@@ -31,6 +31,8 @@ export class AttachmentServer {
   readonly admission: Admission<ReplicaLink>;
   readonly #pool: BufferPool;
   readonly #links = new Set<ReplicaLink>();
+  readonly #post: (message: WorkerMessage) => void;
+  #reported: readonly AttachmentStatus[] = [];
   #localReads: LocalReadCell | null = null;
 
   constructor(
@@ -38,6 +40,7 @@ export class AttachmentServer {
     settings: AttachmentSettings,
     post: (message: WorkerMessage) => void,
   ) {
+    this.#post = post;
     const pool = this.#pool = host.pool;
     this.admission = new Admission({
       acquire: (length) => pool.acquire(length),
@@ -51,7 +54,7 @@ export class AttachmentServer {
       },
       submit: ({ id, kind, offset, length, buffer, fua }) =>
         host.request(id, kind, offset, length, buffer, fua),
-      report: (attachments) => post({ type: "attachments", attachments }),
+      report: (attachments) => this.#report(attachments),
     }, settings);
   }
 
@@ -82,7 +85,20 @@ export class AttachmentServer {
       failed: () => admission.disconnected(link),
     };
     admission.accepted(link, link.name.slice(RELAY_PREFIX.length));
+    // The new link may be protected differently, although the admission sees no change.
+    if (this.#reported.length > 0) this.#report(this.#reported);
   };
+
+  #report(reported: readonly AttachmentStatus[]): void {
+    this.#reported = reported;
+    const attachments = reported.map((each) => {
+      const { protection } = [...this.#links].findLast(({ name }) =>
+        name === RELAY_PREFIX + each.node
+      ) ?? {};
+      return { ...each, ...(protection && { protection }) };
+    });
+    this.#post({ type: "attachments", attachments });
+  }
 
   /** See `VolumeIo.answer`. */
   answer(request: number, errno: number): void {

@@ -404,8 +404,6 @@ function workerInit(
     ...tuningOf(options),
     alExtents: volume.alExtents,
     survivor: config.cluster.quorum === "survivor",
-    encrypt: volume.encrypt === true,
-    authenticate: volume.authenticate === true,
     io: volume.io,
     disk: own.disk,
     metaDisk: own.metaDisk,
@@ -436,6 +434,8 @@ function tuningOf({ config, volume, node, shared }: TuningOptions): WorkerTuning
     verify: volume.verify,
     afterSplitBrain: volume.afterSplitBrain,
     onIoError: volume.onIoError,
+    encrypt: volume.encrypt,
+    authenticate: volume.authenticate === true,
     // JSON has no Infinity.
     diskTimeout: Math.min(volume.diskTimeout ?? DEFAULT_DISK_TIMEOUT, Number.MAX_VALUE),
     store: volume.replicas.find((replica) => replica.node === node)?.store,

@@ -62,7 +62,7 @@ export interface WorkerInit {
   readonly afterSplitBrain: SplitBrainPolicy;
   /** The quorum mode is `survivor`. */
   readonly survivor?: boolean;
-  readonly encrypt: boolean;
+  readonly encrypt: boolean | undefined;
   readonly authenticate: boolean;
   readonly onIoError: "detach" | "hand-over";
   readonly diskTimeout: number;
@@ -104,7 +104,14 @@ export interface WorkerInit {
 /** The settings that a running Worker can change. */
 export type WorkerTuning = Pick<
   WorkerInit,
-  keyof VolumeTuning | "store" | "snapshotBeforeResync" | "export" | "sharing" | "device"
+  | keyof VolumeTuning
+  | "encrypt"
+  | "authenticate"
+  | "store"
+  | "snapshotBeforeResync"
+  | "export"
+  | "sharing"
+  | "device"
 >;
 
 /** The address and settings of the export through which clients use the volume. */

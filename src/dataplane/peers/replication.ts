@@ -5,10 +5,12 @@ import type { Engine } from "../../os/io/engine.ts";
 import { ERRNO, errnoText } from "../../os/errno.ts";
 import { Slab } from "../../os/memory.ts";
 import { encodeInetSockaddr, localEndpoint, tuneTcp } from "../../os/net/sockets.ts";
+import type { LinkProtection } from "../../protocol/link_protection.ts";
 import type { DegradedPath } from "../../protocol/slow_parts.ts";
 import type { VolumeReport } from "../../volume/types.ts";
 import { type LinkKeys, type LinkNames, TRIAL_PREFIX } from "../../wire/link_auth.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
+import { type ProtectionSettings, requestsDiffer } from "../../wire/link_protection.ts";
 import type { DataHeader } from "../../wire/replication.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { BufferPool } from "../memory/buffers.ts";
@@ -26,6 +28,7 @@ import {
   movePeer,
   type Peer,
   resetQuality,
+  withLinkState,
 } from "./peer.ts";
 import { RefusalLog } from "./refusal_log.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
@@ -115,11 +118,27 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     );
     const isRevoked = [...this.keys.keys.keys()].some((id) => !Object.hasOwn(keys, id));
     this.keys = { active, keys: new Map(bytes) };
-    for (const link of isRevoked ? this.#links : []) {
+    if (isRevoked) this.#reconnect("a cluster key was removed");
+  }
+
+  /** Changes the protection that this end requests, which takes a new handshake on every link. */
+  useProtection({ encrypt, authenticate }: ProtectionSettings): void {
+    const before = this.names;
+    this.names = { ...before, encrypt, authenticate };
+    if (requestsDiffer(before, this.names)) this.#reconnect("encrypt or authenticate has changed");
+  }
+
+  #reconnect(cause: string): void {
+    for (const link of this.#links) {
       const wasOpen = link?.open ?? false;
       link?.close();
-      link?.listener.failed(link, "a cluster key was removed, so the link reconnects", wasOpen);
+      link?.listener.failed(link, `${cause}, so the link reconnects`, wasOpen);
     }
+  }
+
+  /** How the link to a peer is protected, if it is open. */
+  protectionOf(peer: number): LinkProtection | undefined {
+    return this.#peers[peer]!.link?.protection;
   }
 
   /** Changes the name or the addresses of a peer. */
@@ -186,14 +205,11 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     this.#peers[peer]?.link?.sendControl(message);
   }
 
-  /** Adds any detected MTU mismatch to a volume's report. */
-  withPathProblems(report: VolumeReport): VolumeReport {
-    if (report.role !== "Primary") return report;
-    const peers = report.peers.map((peer, index) => {
-      const { paths, mtuProbes } = this.#peers[index]!;
-      const mtuProbe = mtuProbes.get(paths.current)!;
-      return mtuProbe.hasMismatch ? { ...peer, path: mtuProbe.text } : peer;
-    });
+  /** Adds the protection of each link, and any detected MTU mismatch, to a volume's report. */
+  withLinkStates(report: VolumeReport): VolumeReport {
+    const peers = report.peers.map((peer, index) =>
+      withLinkState(peer, this.#peers[index]!, report.role === "Primary")
+    );
     return { ...report, peers };
   }
 
@@ -434,7 +450,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     const short = hasMismatch && { segment: SHORT_SEGMENT };
     const socket = this.#open(address.host, sockaddr, { ...this.tuning, ...short });
     const link = this.#make(this.#links.indexOf(null), socket, peer, timeout);
-    link.connect(sockaddr);
+    link.connect(sockaddr, `TCP port ${address.port} of ${address.host}`);
     return link;
   }
 

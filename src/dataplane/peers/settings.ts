@@ -1,9 +1,10 @@
 /** The settings of the replication links of a volume. */
 import type { LinkKeys } from "../../wire/link_auth.ts";
+import type { ProtectionSettings } from "../../wire/link_protection.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { ReplicaLink } from "./replica_link.ts";
 
-export interface ReplicationSettings {
+export interface ReplicationSettings extends ProtectionSettings {
   readonly cluster: string;
   readonly node: string;
   readonly volume: string;
@@ -11,8 +12,6 @@ export interface ReplicationSettings {
   readonly peers: readonly PeerAddress[];
   /** The descriptors of listening sockets, of which `Replication` takes ownership. */
   readonly listeners: readonly number[];
-  readonly encrypt: boolean;
-  readonly authenticate: boolean;
   /** A connection is dropped after this many milliseconds without a TCP acknowledgement. */
   readonly timeout: number;
   /** Only for a shared volume: takes over the link of a relay. */

@@ -82,6 +82,7 @@ export function findingsOf(document: StatusDocument): Finding[] {
     ]),
     ...document.host?.findings ?? [],
     ...rehearsalFindings(document),
+    ...(volumes.some(({ slowEncryption }) => slowEncryption) ? [found("encryption-slow", "")] : []),
   ];
 }
 

@@ -9,7 +9,29 @@ export function speedProblems(survey: Survey): Problem[] {
     ...slowDisks(survey),
     ...degradedPaths(survey, "slow"),
     ...degradedPaths(survey, "lossy"),
+    ...slowCiphers(survey),
   ];
+}
+
+function slowCiphers(survey: Survey): Problem[] {
+  return survey.reports("encryption-slow").map(({ node }) =>
+    problem("encryption-slow", "node", node, {
+      summary: `${node} has no libcrypto, so it encrypts replication slowly`,
+      consequence: "Writes and resyncs are slower, and use several times the processor time",
+      remedies: [
+        remedy(
+          "If the system uses glibc, install OpenSSL's libcrypto",
+          manual(node, "Install the package libssl3 or openssl-libs"),
+          run(node, "Restart the agent", "bascule restart"),
+        ),
+        remedy(
+          "If nobody else can read or alter the replication traffic, decline encryption",
+          manual(node, "Set encrypt = false for each volume, and remove authenticate"),
+          apply(node),
+        ),
+      ],
+    })
+  );
 }
 
 function slowDisks(survey: Survey): Problem[] {

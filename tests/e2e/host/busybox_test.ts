@@ -9,7 +9,6 @@ import { say } from "../restarts.ts";
 
 const SERVER = '{ kind = "process", name = "web", user = "www", ' +
   'command = ["httpd", "-f", "-p", "8080", "-h", "/www"] }';
-const ENCRYPT = ["[volumes.data]\n", "[volumes.data]\nencrypt = true\n"] as const;
 
 const rootOf = (node: Node) => `${node.directory}-root`;
 
@@ -78,11 +77,14 @@ e2eTest(
   () =>
     withCluster({ stateOnDisk: true, sizeMiB: 8, resources: [SERVER] }, async (cluster) => {
       const [{ alpha, beta, network }, ledger] = [cluster, new Ledger()];
-      cluster.reconfigure(ENCRYPT);
       for (const node of cluster.nodes) await install(cluster, node);
       await say(alpha, "check", "--host");
       await cluster.start();
       await assertServes(cluster, alpha);
+      await cluster.until(
+        "the slow encryption is reported",
+        async () => /beta has no libcrypto/.test((await alpha.bascule("health")).stdout),
+      );
       await failOver(cluster, alpha, ledger, () => alpha.kill());
       assert.ok(!(await network.addresses("alpha")).includes(VIRTUAL_ADDRESS));
       await cluster.until(
@@ -141,7 +143,7 @@ e2eTest(
   () =>
     withCluster({ stateOnDisk: true, resources: ['"mount:/srv"', SERVER] }, async (cluster) => {
       const { alpha } = cluster;
-      cluster.reconfigure(ENCRYPT, ['6941" }', '6941", store = "/store" }'], [
+      cluster.reconfigure(['6941" }', '6941", store = "/store" }'], [
         "[groups.web]",
         '[volumes.data.backup]\nto = "/backups"\ntest = { every = "24h" }\n[groups.web]',
       ]);

@@ -10,6 +10,7 @@ import { type Cluster, type ClusterOptions, DEADTIME, withCluster } from "../clu
 import { blocks, Ledger } from "../ledger.ts";
 import { e2eTest, must } from "../network.ts";
 import type { Node } from "../node.ts";
+import { CAPTURED_WRITES, readableWrites } from "../replication_capture.ts";
 import { say } from "../restarts.ts";
 import { addStores, digest, snapshot, SNAPSHOT_TOOLS, waitForStores } from "../snapshots.ts";
 import { prepareSsh } from "../vault.ts";
@@ -81,6 +82,18 @@ class Upgrade {
   async move(): Promise<void> {
     const target = this.cluster.other(this.owner);
     await this.underLoad(() => say(this.owner, "move", "web", target.name), target);
+  }
+
+  /** Asserts what the status of each data node and a capture of the network show. */
+  async assertLink(protections: readonly (string | undefined)[], readable: number): Promise<void> {
+    const { alpha, beta } = this.cluster;
+    const volumes = [await alpha.volume(), await beta.volume()];
+    assert.deepEqual(volumes.map((volume) => volume!.peers[0]!.protection), protections);
+    const client = await this.owner.nbd();
+    assert.equal(
+      await readableWrites(this.cluster, client).finally(() => client.close()),
+      readable,
+    );
   }
 
   #install({ executable }: Node): void {
@@ -158,7 +171,7 @@ async function operateMixedCluster(upgrade: Upgrade): Promise<void> {
 
 e2eTest(
   `majority: an upgrade from ${LAST_RELEASE} under load loses no acknowledged write`,
-  ["xz", "cc"],
+  ["xz", "cc", "tcpdump"],
   () =>
     withReleasedCluster({}, async (upgrade) => {
       const { alpha, beta, witness } = upgrade.cluster;
@@ -173,6 +186,7 @@ e2eTest(
       await upgrade.inPlace(alpha);
       await upgrade.move();
       assert.deepEqual(await encrypted(), ["alpha", "witness"]);
+      await upgrade.assertLink(["encrypted", "encrypted"], 0);
     }),
 );
 
@@ -186,6 +200,26 @@ e2eTest(
       await operateMixedCluster(upgrade);
       await upgrade.stopAndStart(alpha, beta);
       await upgrade.move();
+    }),
+);
+
+// Breaks when an upgrade leaves the writes readable, or when the link fails beside the old version.
+long(e2eTest)(
+  `plain replication of ${LAST_RELEASE} is encrypted by the upgrade, and works after the rollback`,
+  ["xz", "cc", "tcpdump"],
+  () =>
+    withReleasedCluster({}, async (upgrade) => {
+      const { alpha, beta } = upgrade.cluster;
+      await upgrade.assertLink([undefined, undefined], CAPTURED_WRITES);
+      await upgrade.stopAndStart(beta);
+      await upgrade.assertLink([undefined, "authenticated"], CAPTURED_WRITES);
+      await upgrade.inPlace(alpha);
+      await upgrade.assertLink(["encrypted", "encrypted"], 0);
+      upgrade.program = await releasedExecutable();
+      await upgrade.stopAndStart(beta);
+      await upgrade.assertLink(["authenticated", undefined], CAPTURED_WRITES);
+      await upgrade.inPlace(alpha);
+      await upgrade.assertLink([undefined, undefined], CAPTURED_WRITES);
     }),
 );
 

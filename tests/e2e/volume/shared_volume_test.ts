@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import type { NbdConnection } from "../../../src/nbd_client/nbd_connection.ts";
 import { sleep } from "../../../src/os/process/timers.ts";
 import { metricsText } from "../../../src/status/metrics/text.ts";
-import { DEADTIME, withCluster } from "../cluster.ts";
+import { long } from "../../long.ts";
+import { DEADTIME, LONG_DEADTIME, withCluster } from "../cluster.ts";
 import { e2eTest, must } from "../network.ts";
 import type { Node } from "../node.ts";
+import { CAPTURED_WRITES, readableWrites } from "../replication_capture.ts";
 import { restart, startShared, waitForInstance } from "../shared_volumes.ts";
 import {
   addStores,
@@ -48,14 +50,14 @@ e2eTest(
   () =>
     withCluster({ sizeMiB: 16 }, async (cluster) => {
       const { alpha, beta, witness: diskless, nodes } = cluster;
-      await startShared(cluster, "everywhere = true", "encrypt = true");
+      await startShared(cluster, "everywhere = true");
       for (const node of nodes) await waitForInstance(cluster, node);
       const clients = await Promise.all([alpha, diskless, beta].map((node) => node.nbd()));
       await underLoad(clients, () => must(diskless.command("move", "@data", "beta")));
       const status = await must(beta.command("volume", "status", "data"));
       assert.match(
         status,
-        /its Primary is on beta\nGROUP.*\n(web@\w+ +\w+ +1 +[-0] +attached\n){3}/,
+        /its Primary is on beta\nGROUP.*\n(web@\w+ +\w+ +1 +[-0] +encrypted +attached\n){3}/,
       );
       const metrics = metricsText((await beta.status())!);
       assert.equal(metrics.match(/^bascule_attachment_up\{.*\} 1$/gm)?.length, 3);
@@ -67,6 +69,38 @@ e2eTest(
       await cluster.until("the eviction is logged", () => hasLogged(alpha, "evicted"));
       await underLoad(clients, () => beta.powerOn().then(() => waitForInstance(cluster, beta)));
       await cluster.waitInSync(alpha);
+      assert.ok(await cluster.sameData());
+      assert.ok(!nodes.some((node) => hasLogged(node, "attachment-failed")));
+      for (const client of clients) await client.disconnect();
+    }),
+);
+
+// Breaks when a link keeps its old protection, because no push carries encrypt = false.
+long(e2eTest)(
+  "all links follow encrypt = false and its removal, while the instances write",
+  ["tcpdump"],
+  () =>
+    withCluster({ sizeMiB: 16, deadtime: LONG_DEADTIME }, async (cluster) => {
+      const { alpha, beta, witness: diskless, nodes } = cluster;
+      await startShared(cluster, "everywhere = true");
+      for (const node of nodes) await waitForInstance(cluster, node);
+      const clients = await Promise.all([alpha, diskless, beta].map((node) => node.nbd()));
+      const change = async (from: string, to: string, protection: string, readable: number) => {
+        await underLoad(clients, async () => {
+          cluster.reconfigure([from, to]);
+          if (to.includes("authenticate")) await must(alpha.command("config", "push"));
+          await cluster.until(`all four links are ${protection}`, async () => {
+            const { peers, shared } = (await alpha.volume())!;
+            const links = [...peers, ...shared!.attachments];
+            return links.filter((link) => link.protection === protection).length === 4;
+          });
+        });
+        await cluster.waitInSync(alpha);
+        assert.equal(await readableWrites(cluster, clients[2]!), readable);
+      };
+      await change("shared = true", "shared = true\nencrypt = false", "plain", CAPTURED_WRITES);
+      await change("encrypt", "authenticate = true\nencrypt", "authenticated", CAPTURED_WRITES);
+      await change("encrypt = false", "", "encrypted", 0);
       assert.ok(await cluster.sameData());
       assert.ok(!nodes.some((node) => hasLogged(node, "attachment-failed")));
       for (const client of clients) await client.disconnect();
