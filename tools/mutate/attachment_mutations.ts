@@ -5,6 +5,9 @@ import type { Mutation } from "./mutation.ts";
 /** The simulation or test that must detect a mutation. */
 type Finder = Pick<Mutation, "seeds" | "world" | "test">;
 
+const BAN_TEST: Finder = { seeds: 1, test: "tests/sim/cut_off_user_test.ts" };
+const FAILURES = "cluster/groups/failures/failures.ts";
+
 const [SINGLE, EVERYWHERE] = ["web@n3=data,job1", "web@*=data,job1"];
 /** The time of the faults in simulated milliseconds, by which the cluster has started. */
 const at = 4000;
@@ -160,11 +163,12 @@ const ROWS: readonly (readonly [string, Finder, file: string, before: string, af
   ],
   [
     "a-cut-off-user-draws-the-group",
-    { seeds: 1, test: "tests/sim/simulation_test.ts" },
-    "cluster/groups/failures/failures.ts",
-    "awaitsPrimary(failed) && runsOnPeer(state, group)",
-    "false",
+    BAN_TEST,
+    FAILURES,
+    "!awaitsPrimary(ban) ||",
+    "true ||",
   ],
+  ["a-cut-off-user-stays-banned", BAN_TEST, FAILURES, " || ban.isRestored", ""],
 ];
 
 export const ATTACHMENT_MUTATIONS: readonly Mutation[] = ROWS.map(

@@ -20,6 +20,8 @@ export interface Ban extends Failure {
   readonly apartAt?: number;
   /** Until this time, the node leaves the retries to the others. */
   readonly restsUntil?: number | undefined;
+  /** The missing prerequisite has been available again since the failure. */
+  readonly isRestored?: boolean;
   /** The failure of the latest retry, if it differs from the first failure. */
   readonly latest?: Failure | undefined;
 }

@@ -142,7 +142,7 @@ export function handlePrerequisiteRestored(state: ClusterState, name: string): v
   const end = state.now + state.timing.deadtime * (2 ** count - 2);
   // A short pause stays, because a prerequisite that only seems to be present would cause a busy loop.
   const retryAt = ban.retry === "late" ? Math.min(ban.retryAt, end) : ban.retryAt;
-  group.failures.ban = { ...ban, until: Math.min(ban.until, end), retryAt };
+  group.failures.ban = { ...ban, until: Math.min(ban.until, end), retryAt, isRestored: true };
 }
 
 /**
@@ -171,8 +171,7 @@ export function clearFailure(state: ClusterState, group: Group): void {
   }
   if (cleanups > failed.cleanups) {
     forgetGroupFailures(group);
-  } else if (state.now >= failed.until && awaitsPrimary(failed) && runsOnPeer(state, group)) {
-    // The running group would be stopped for this node, which still cannot reach the Primary.
+  } else if (state.now >= failed.until && mustOutlast(state, group, failed)) {
     group.failures.ban = { ...failed, until: state.now + failureTimeout };
   } else if (state.now >= failed.until && !isRetrying(group)) {
     group.failures.ban = null;
@@ -196,7 +195,9 @@ export function awaitsPrimary({ resource, code }: Ban): boolean {
   return isTimeout && resource?.startsWith("attachment:") === true;
 }
 
-function runsOnPeer(state: ReadonlyState, group: ReadonlyGroup): boolean {
+/** A group that runs elsewhere must not be stopped for a node that still cannot reach the Primary. */
+function mustOutlast(state: ReadonlyState, group: ReadonlyGroup, ban: Ban): boolean {
+  if (!awaitsPrimary(ban) || ban.isRestored) return false;
   const peer = state.membership.peers.get(knownGroup(state, group)?.owner?.node ?? "");
   return peer !== undefined && isAlive(peer);
 }
