@@ -29,6 +29,25 @@ export interface Resumable {
 }
 
 /**
+ * The groups that a switchover may move, and the node that they leave.
+ *
+ * @param group is absent if all groups leave the node
+ */
+export function subjectsOf(
+  { groups }: Pick<StatusDocument, "groups">,
+  from: string,
+  group?: string,
+): Subjects {
+  const moved = groups.filter(({ name, owner }) =>
+    group === undefined ? owner === from : name === group
+  );
+  return {
+    groups: moved.flatMap(({ name, ties }) => [name, ...ties?.placed ?? []]),
+    nodes: [from],
+  };
+}
+
+/**
  * Returns the status as soon as the local agent has a quorum, and has read where these groups are.
  * Returns null if that takes longer than a restart.
  */
@@ -58,7 +77,7 @@ export async function awaitSwitchover(
 ): Promise<CommandError | null> {
   let next = command;
   for (let repetitions = 0;; repetitions++) {
-    later.expect(next);
+    await later.expect(next);
     try {
       await awaitCommand(runtime, next, showProgress);
       return null;
@@ -68,7 +87,9 @@ export async function awaitSwitchover(
       if (!isLost && repetitions > 0) return error;
       if (!isLost || repetitions === MOST_REPETITIONS) throw error;
       const status = await informedStatus(runtime, subjects.groups);
-      if (status === null || await later.find(subjects) !== null) throw error;
+      if (status === null) throw error;
+      const request = await later.find(subjects);
+      if (request !== null) throw new CommandError(`${request}, so this command has ended`);
       next = repetitionOf(next, status, from);
     }
   }

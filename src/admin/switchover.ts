@@ -17,6 +17,7 @@ import {
   awaitSwitchover,
   informedStatus,
   type Resumable,
+  subjectsOf,
   type Switchover,
 } from "./resumed_switchover.ts";
 
@@ -56,14 +57,12 @@ export async function switchOver(
   const from = originOf(before, command);
   try {
     if (from === null) {
-      later.expect(command);
+      await later.expect(command);
       await awaitCommand(runtime, command, terminal.printError);
       return [];
     }
-    const groups = command.type === "move"
-      ? [command.group]
-      : before.groups.filter(({ owner }) => owner === from).map(({ name }) => name);
-    const resumable = { command, from, subjects: { groups, nodes: [from] }, later };
+    const subjects = subjectsOf(before, from, command.type === "move" ? command.group : undefined);
+    const resumable = { command, from, subjects, later };
     const refusal = await awaitSwitchover(runtime, resumable, terminal.printError);
     const warnings = await watch(runtime, resumable, before, terminal);
     if (refusal !== null) throw refusal;

@@ -20,7 +20,7 @@ import {
   routeOf,
 } from "../../status/health/drill_checks.ts";
 import { LaterCommands, type Subjects } from "../later_commands.ts";
-import { awaitSwitchover } from "../resumed_switchover.ts";
+import { awaitSwitchover, subjectsOf } from "../resumed_switchover.ts";
 import { awaitsReference, canConfirm, failureOn, hasServed } from "./confirmation.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
@@ -66,7 +66,7 @@ export class Drill {
   readonly #moves: Move[] = [];
   #attendance: Attendance | undefined;
   #later!: LaterCommands;
-  /** The group and its original node. A later command for either ends the drill. */
+  /** A later command for one of these ends the drill. */
   #subjects!: Subjects;
   /** Set if the group has reached a node and does not work there, so that it must return. */
   #mustReturn = false;
@@ -132,7 +132,7 @@ export class Drill {
   /** Performs the moves, passes them to `report`, and returns the exit code. */
   async run(route: Route, movedBefore: string | null, report: Report): Promise<number> {
     this.#later = new LaterCommands(this.#directory);
-    this.#subjects = { groups: [this.#name], nodes: [route.home] };
+    this.#subjects = subjectsOf(await this.#status(), route.home, this.#name);
     const notice = interruptedText(`when ${this.#name} is serving or has returned`);
     using attendance = this.#attendance = new Attendance(() => this.#terminal.printError(notice));
     return await attendance.during(
@@ -360,7 +360,11 @@ export class Drill {
       const timeout = await this.#takeover() === null ? SETTLE_TIMEOUT_MS : 0;
       const { owner, state, movedTo = null, failures = {} } = await this.#waitUntilStable(timeout);
       const isHome = owner === home && state === "running";
-      const laterMove = await this.#later.find({ ...this.#subjects, types: ["move"] });
+      const laterMove = await this.#later.find({
+        groups: [this.#name],
+        nodes: [],
+        types: ["move"],
+      });
       if (movedTo !== null && (movedTo !== this.#lastTarget || laterMove !== null)) {
         this.#terminal.printError(
           `Another administrator moved ${this.#name} to ${movedTo} during the drill. That move stays in effect`,

@@ -178,6 +178,28 @@ test(
 );
 
 test(
+  "a move is not repeated after a command that was given while its agent was down",
+  [],
+  withService(async (cluster) => {
+    const { alpha, beta, witness } = cluster;
+    await cluster.start();
+    const { code, stderr } = await moving(cluster, ["move", "web", "beta"], async () => {
+      await witness.kill();
+      const hold = `${alpha.directory}/run/hold`;
+      Deno.removeSync(hold);
+      await cluster.waitForOwner(beta);
+      await cluster.waitInSync(beta);
+      await must(beta.command("move", "web", "alpha"));
+      Deno.writeTextFileSync(hold, "");
+      witness.start();
+    }, witness);
+    assert.equal(code, 1, stderr);
+    assert.match(stderr, /group web to alpha, so this command has ended/);
+    assert.equal((await alpha.group())?.owner, "alpha");
+  }),
+);
+
+test(
   "a second Ctrl-C abandons a move, and a stop of more than a minute does not",
   [],
   withService(async (cluster) => {
