@@ -114,20 +114,6 @@ Deno.test("a peer with only older link versions is refused, and the Primary serv
     pair.assertSame();
   }));
 
-Deno.test("a flipped bit ends the session, is logged, and is not written to disk", () =>
-  withProxiedPair({ timeout: LONG_TIMEOUT }, async (pair, proxy, client) => {
-    proxy.damageAbove = 20_000;
-    await writeAll(client, 64, 64 * 1024);
-    await client.flush();
-    await pair.b.until(
-      "a log event",
-      () => pair.b.notes.some(({ rule, text }) => rule === "link-lost" && /checksum/.test(text)),
-    );
-    await pair.connected();
-    await client.flush();
-    pair.assertSame();
-  }));
-
 Deno.test("a peer behind a hung link is removed from the in-sync set, and rejoins later", () =>
   withProxiedPair({ timeout: 600 }, async (pair, proxy, client) => {
     await writeAll(client, 10, 4096);

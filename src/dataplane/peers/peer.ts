@@ -1,6 +1,6 @@
 /** The connection state for the node of the other replica. */
 import type { ReplicationAddress } from "../../config/types.ts";
-import type { PeerReport } from "../../volume/types.ts";
+import type { PeerReport, VolumeReport } from "../../volume/types.ts";
 import type { PeerAddress } from "../control/messages.ts";
 import type { PathProbe } from "./path_probe.ts";
 import { MtuProbe } from "./mtu_probe.ts";
@@ -96,9 +96,9 @@ function createMtuProbes(addresses: readonly ReplicationAddress[]): Peer["mtuPro
 }
 
 /** Adds the state of the link to the volume's report of a peer. Only the Primary probes the MTU. */
-export function withLinkState(report: PeerReport, entry: Peer, isPrimary: boolean): PeerReport {
+export function withLinkState(report: PeerReport, entry: Peer, { role }: VolumeReport): PeerReport {
   const protection = entry.link?.protection;
-  const mtuProbe = isPrimary ? entry.mtuProbes.get(entry.paths.current) : undefined;
+  const mtuProbe = role === "Primary" ? entry.mtuProbes.get(entry.paths.current) : undefined;
   return {
     ...report,
     ...(protection && { protection }),

@@ -33,7 +33,7 @@ import {
 import { RefusalLog } from "./refusal_log.ts";
 import { LINK_BYTES, ReplicaLink, type ReplicationHost } from "./replica_link.ts";
 import { RELAY_PREFIX } from "../../wire/attachment_frames.ts";
-import type { ReplicationSettings } from "./settings.ts";
+import { linkKeys, linkNames, type ReplicationSettings } from "./settings.ts";
 
 /** The maximum number of connections, including those that are closing or not yet authenticated. */
 const MAX_LINKS = 16;
@@ -85,15 +85,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
     this.keys = settings.keys;
     this.#links = new Array(MAX_LINKS + (settings.relay ? 2 * MAX_NODES : 0)).fill(null);
     this.#slab = Slab.allocate(this.#links.length * LINK_BYTES);
-    this.names = {
-      cluster: settings.cluster,
-      node: settings.node,
-      peers: settings.peers.map((peer) => peer.node),
-      relays: settings.relay !== undefined,
-      volumes: [settings.volume],
-      encrypt: settings.encrypt,
-      authenticate: settings.authenticate,
-    };
+    this.names = linkNames(settings);
     this.#settings = settings;
     this.#events = plane;
     this.#now = now;
@@ -113,11 +105,8 @@ export class Replication implements Completion, ReplicationHost, PathHost {
    * closed, because they may have been authenticated with it.
    */
   useKeys(active: number, keys: Readonly<Record<string, string>>): void {
-    const bytes = Object.entries(keys).map(([id, hex]) =>
-      [Number(id), Uint8Array.fromHex(hex)] as const
-    );
     const isRevoked = [...this.keys.keys.keys()].some((id) => !Object.hasOwn(keys, id));
-    this.keys = { active, keys: new Map(bytes) };
+    this.keys = linkKeys(active, keys);
     if (isRevoked) this.#reconnect("a cluster key was removed");
   }
 
@@ -207,9 +196,7 @@ export class Replication implements Completion, ReplicationHost, PathHost {
 
   /** Adds the protection of each link, and any detected MTU mismatch, to a volume's report. */
   withLinkStates(report: VolumeReport): VolumeReport {
-    const peers = report.peers.map((peer, index) =>
-      withLinkState(peer, this.#peers[index]!, report.role === "Primary")
-    );
+    const peers = report.peers.map((peer, at) => withLinkState(peer, this.#peers[at]!, report));
     return { ...report, peers };
   }
 
