@@ -9,7 +9,7 @@ import { MISMATCH_AFTER } from "../../src/status/evidence/trial.ts";
 import { drillBlockers } from "../../src/status/health/drill_checks.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import type { GroupStatus, NodeStatus, StatusDocument } from "../../src/status/types.ts";
-import { publicStatus } from "../../src/status/web/public_status.ts";
+import { publicStatus, withDetails } from "../../src/status/web/public_status.ts";
 import { serviceRecord } from "../../src/wire/network_shapes.ts";
 import { list } from "../../src/wire/shape.ts";
 import { configOf } from "../config/sample.ts";
@@ -179,7 +179,7 @@ Deno.test("a different answer or none is a problem until the group has served fr
     assert.equal(healthOf(document).failover[0]!.ready, true);
     assert.deepEqual(drillBlockers(document, document.groups[0]!), []);
     const reported = { ...document, health: healthOf(document) };
-    assert.deepEqual(publicStatus(reported), reported);
+    assert.deepEqual(withDetails(publicStatus(reported)), reported);
 
     for (const node of NODES) cluster.restart(node);
     cluster.run(1000, 200);

@@ -168,7 +168,11 @@ portTest(
   },
   {
     ...DOCUMENT,
-    groups: [{ ...DOCUMENT.groups[1]!, reason: "EVIL\x00header:\r\n é no candidate" }],
+    groups: [{
+      ...DOCUMENT.groups[1]!,
+      reason: "EVIL\x00header:\r\n é no candidate",
+      why: { action: "wait", rule: "no-quorum", text: "", known: {} },
+    }],
   },
 );
 

@@ -1,10 +1,15 @@
 /**
  * The fields of the status document that the status port may reveal. Any other field stays on the unix
- * socket, so a new field is private until it is added here. Add none that can hold a password.
+ * socket, so a new field is private until it is added here. A field that can hold a password or the
+ * text of a program belongs in `REDUCED_FIELDS`.
  */
+import type { Finding } from "../../protocol/config_hints.ts";
+import type { Problem } from "../health_types.ts";
+import type { CandidateStatus, DecisionStatus, GroupStatus } from "../types.ts";
+import { failureOnly, ownFindingText, ownRuleText, ownWords } from "./public_texts.ts";
 
-const FINDING = "code name detail cause values output";
-const ACKNOWLEDGEMENT = "problem reason by node at until cause";
+const FINDING = "code name cause values";
+const ACKNOWLEDGEMENT = "problem reason by node at until";
 const PROGRESS = "doneBytes totalBytes bytesPerSecond unreadableBytes";
 const SNAPSHOT = "id name at kind frozen size rollback period generation apart suspect";
 const CHANGE = "kind wasUnset brief section name key";
@@ -20,25 +25,24 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
     "maintenance unsearched intermediate",
   "rehearsals": "overdue group source failedAt",
   "rehearsals.latest": "id steps",
-  "rehearsals.latest.result": "outcome reason output",
+  "rehearsals.latest.result": "outcome",
   "rehearsals.passed": "at omitted",
-  "rehearsals.failure": "outcome reason output",
+  "rehearsals.failure": "outcome",
   "health": "verdict",
-  "health.problems": "id code severity since summary details consequence planned overdue " +
-    "stops",
+  "health.problems": "id code severity since summary consequence planned overdue stops",
   "health.problems.subject": "kind name",
   "health.problems.remedies": "text destroys",
   "health.problems.remedies.steps": "node text command confirms",
   "health.problems.acknowledged": ACKNOWLEDGEMENT,
-  "health.failover": "group ready reason without doubt untested",
+  "health.failover": "group ready without doubt untested",
   "health.failover.served": "node at onlyStarted",
   "health.failover.stoppedBy": "kind node name",
   "health.failover.rehearsed": "node at omitted",
   "paths": "config key",
   "quorum": "have mode votes expected needed problem solo joint",
   "quorum.missing": "node why",
-  "quorum.fence": "node state attempts detail",
-  "nodes": "name state role voter heardAgo sameConfig config unanswered unfit " +
+  "quorum.fence": "node state attempts",
+  "nodes": "name state role voter heardAgo sameConfig config unanswered " +
     "voteTime clockOffsetMs stopping opening version confined",
   "nodes.links": "address up narrow received lost loss frequentLoss roundTripMs " +
     "needsDeadtimeMs encrypted source lookupError",
@@ -50,40 +54,40 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "nodes.unpromotable": "*",
   "nodes.speaks": "least newest",
   "nodes.findings": FINDING,
+  "nodes.memory": "total",
+  "nodes.memory.guests": "*",
   "nodes.power": "supply recent",
   "nodes.power.ups": "",
   "nodes.power.ups.*": "error warning",
   "nodes.power.ups.*.reading": "status charge runtime",
   "nodes.power.low": "*",
-  "groups": "name missesHangs owner state movedTo reason epoch requiresFence " +
-    "oldFile searching strays hiddenFiles hiddenMail missingGates " +
-    "searchFailure instanceOf",
+  "groups": "name missesHangs owner state movedTo epoch requiresFence " +
+    "oldFile searching hiddenFiles hiddenMail missingGates " +
+    "instanceOf",
   "groups.endpoint": "url address port state observers blind failure measuredMs downMs " +
     "availability outageCount",
   "groups.endpoint.more": "url address port",
   "groups.endpoint.outages": "at downMs ongoing",
   "groups.evidence": "node at epoch",
-  "groups.evidence.mismatch": "epoch found unanswered reference expected output",
-  "groups.resources": "id kind state restarts recentRestarts output failure transition doubt " +
-    "misdirected unconfirmed blocked unflushed risk riskCause unreplicated",
-  "groups.failed": "*",
+  "groups.evidence.mismatch": "epoch found unanswered reference expected",
+  "groups.resources": "id kind state restarts recentRestarts riskCause unreplicated",
+  "groups.failed": "",
   "groups.failures": "",
-  "groups.failures.*":
-    "cause count againIn retryIn servedFor lastTurn released reason latest output code",
-  "groups.unready": "*",
+  "groups.failures.*": "count againIn retryIn servedFor lastTurn released code",
+  "groups.unready": "",
   "groups.unreadyCauses": "*",
   "groups.promotion": "volume holders unusable",
-  "groups.why": "action to rule text",
-  "groups.why.known": "*",
-  "groups.candidates": "node against lastResort reaches of penalty",
+  "groups.why": "action to rule",
+  "groups.why.known": "",
+  "groups.candidates": "node lastResort reaches of penalty",
   "groups.candidates.objection": "code check",
   "groups.checks": "name weight expect",
   "groups.ties": "placed partners rivals",
   "volumes": "name role disk connection upToDate lastUpToDate generation frozen full " +
     "unresponsive size failure failureCause wrongDisk fileLost " +
     "fileLostCause exportProblem standAlone discard differs copyProblems " +
-    "device reconnections clients",
-  "volumes.peers": "node disk outOfSyncBytes connection why path",
+    "device reconnections clients slowEncryption",
+  "volumes.peers": "node disk outOfSyncBytes connection why protection path",
   "volumes.peers.resync": PROGRESS,
   "volumes.peers.verify": PROGRESS,
   "volumes.slowDisk": "disk kind latencyMs peer peerLatencyMs",
@@ -114,20 +118,20 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "volumes.store.rollingBack": "doneBytes totalBytes",
   "volumes.store.audit": "period checked differs",
   "volumes.store.audit.doubts": "from to",
-  "volumes.backup": "newestAt running overdue damaged failure",
-  "volumes.offsite": "newestAt running overdue damaged failure",
-  "volumes.restoreTest": "passedAt backup running overdue failure",
+  "volumes.backup": "newestAt running overdue damaged",
+  "volumes.offsite": "newestAt running overdue damaged",
+  "volumes.restoreTest": "passedAt backup running overdue",
   "volumes.shared": "primary blocked",
-  "volumes.shared.attachments": "group node epoch state waiting reason",
+  "volumes.shared.attachments": "group node epoch state waiting protection reason",
   "volumes.engine": "name why",
   "volumes.io": "",
   "volumes.io.*": "requests errors bytes",
   "volumes.io.*.latency": "",
   "volumes.io.*.latency.*": "count p50 p99 sum histogram",
   "connections": "listed copied",
-  "connections.failures": "step reason",
+  "connections.failures": "step",
   "watchdog": "device state timeout required problem",
-  "fenceDevices": "node method device state detail",
+  "fenceDevices": "node method device state",
   "keys": "*",
   "removedKeys": "node key refused",
   "files": "path",
@@ -142,7 +146,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "host.findings": FINDING,
   "acknowledgements": ACKNOWLEDGEMENT,
   "failedChannels": "name nodes",
-  "hooks": "name event about at failure",
+  "hooks": "name event about at",
   "frames": "*",
   "protocol": "inForce least newest",
   "config": "running pushed missed file problem live restart refused leaving " +
@@ -155,5 +159,71 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "config.groups": GROUP_CHANGE,
   "failovers": "",
   "failovers.totals": "group kind count arrivals downMs",
-  "failovers.recent": "group epoch kind from to cause downMs at text",
+  "failovers.recent": "group epoch kind from to downMs at",
+};
+
+/** Returns the public part of a field. `holder` is the object that has the field. */
+export type Reducer = (value: never, holder: never) => unknown;
+
+const noLines = () => [];
+const sentence = (value: unknown) => typeof value === "string" ? ownWords(value) : value;
+const quotation = (text: string | null) => text && failureOnly(text);
+const FINDING_TEXTS = {
+  detail: (text: string, { code }: Finding) => ownFindingText(code, text),
+  output: noLines,
+};
+const REHEARSAL_TEXTS = { reason: quotation, output: noLines };
+
+/**
+ * The fields that may quote a program. A `sentence` begins with the agent's own words, whereas a
+ * `quotation` may begin with those of the program.
+ */
+export const REDUCED_FIELDS: Readonly<Record<string, Readonly<Record<string, Reducer>>>> = {
+  "rehearsals.latest.result": REHEARSAL_TEXTS,
+  "rehearsals.failure": REHEARSAL_TEXTS,
+  // `withDetails` derives the others again. The last line of an overdue problem states its limit.
+  "health.problems": {
+    details: (lines: string[], { overdue }: Problem) => overdue ? lines.slice(-1) : [],
+  },
+  "health.problems.acknowledged": { cause: noLines },
+  "health.failover": { reason: sentence },
+  "quorum.fence": { detail: sentence },
+  "nodes": { unfit: sentence },
+  "nodes.findings": FINDING_TEXTS,
+  "groups": {
+    reason: (text: string, { why }: GroupStatus) =>
+      why === undefined ? ownWords(text) : ownRuleText(why.rule, text),
+    strays: (texts: string[]) => texts.map(ownWords),
+    searchFailure: quotation,
+  },
+  "groups.evidence.mismatch": { output: noLines },
+  "groups.resources": {
+    output: noLines,
+    failure: quotation,
+    doubt: quotation,
+    misdirected: quotation,
+    unconfirmed: quotation,
+    transition: sentence,
+    blocked: sentence,
+    unflushed: sentence,
+    risk: sentence,
+  },
+  "groups.failed": { "*": sentence },
+  "groups.failures.*": { cause: sentence, reason: sentence, latest: sentence, output: noLines },
+  "groups.unready": { "*": sentence },
+  "groups.why": { text: (text: string, { rule }: DecisionStatus) => ownRuleText(rule, text) },
+  "groups.why.known": { "*": sentence },
+  "groups.candidates": {
+    against: (text: string | null, { objection }: CandidateStatus) =>
+      objection?.code === "replica" || objection?.code === "old-file" ? text : sentence(text),
+  },
+  "volumes.backup": { failure: sentence },
+  "volumes.offsite": { failure: sentence },
+  "volumes.restoreTest": { failure: sentence },
+  "connections.failures": { reason: sentence },
+  "fenceDevices": { detail: sentence },
+  "host.findings": FINDING_TEXTS,
+  "acknowledgements": { cause: noLines },
+  "hooks": { failure: quotation },
+  "failovers.recent": { cause: sentence, text: sentence },
 };

@@ -1,12 +1,14 @@
 /** Reduces the status document and the events to what any client of the status port may read. */
 import { withoutQueries } from "../../base/urls.ts";
 import type { ChangeFacts } from "../../config/changes/change.ts";
+import { healthOf } from "../health/health.ts";
 import type { MergedEvent, MergedLog } from "../timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../types.ts";
-import { PUBLIC_FIELDS } from "./public_fields.ts";
+import { PUBLIC_FIELDS, REDUCED_FIELDS, type Reducer } from "./public_fields.ts";
+import { ownRuleText, ownWords } from "./public_texts.ts";
 
-/** The permitted fields of an object, each with its own entry of the table, or null if it is plain. */
-type Fields = ReadonlyMap<string, Fields | null>;
+/** The permitted fields of an object. Each has its own fields, or a reducer, or null if it is plain. */
+type Fields = ReadonlyMap<string, Fields | Reducer | null>;
 
 const FIELDS = fieldsAt("");
 
@@ -20,7 +22,30 @@ export function publicStatus(document: StatusDocument): StatusDocument {
   return permitted(reduced, FIELDS) as StatusDocument;
 }
 
-/** The events, without the texts and facts that may quote the configuration. */
+/**
+ * Gives a public document the details of its problems and the reasons of its forecast. The agent's
+ * own may quote a program, so they are derived again from the public fields.
+ */
+export function withDetails(document: StatusDocument): StatusDocument {
+  const { health } = document;
+  if (health === undefined) return document;
+  const hasTexts = health.problems.some(({ details }) => details !== undefined) ||
+    health.failover.some(({ reason }) => reason !== null);
+  if (!hasTexts) return document;
+  const derived = healthOf(document);
+  const problems = health.problems.map(({ details: kept = [], ...problem }) => {
+    const found = derived.problems.find(({ id }) => id === problem.id)?.details ?? [];
+    const details = [...found, ...kept];
+    return details.length === 0 ? problem : { ...problem, details };
+  });
+  const failover = health.failover.map((each) => {
+    const found = derived.failover.find(({ group }) => group === each.group);
+    return { ...each, reason: each.reason && (found?.reason ?? each.reason) };
+  });
+  return { ...document, health: { ...health, problems, failover } };
+}
+
+/** The events, without the texts and facts that may quote the configuration or a program. */
 export function publicLog(log: MergedLog): MergedLog {
   return { ...log, events: log.events.map(publicEvent) };
 }
@@ -28,11 +53,17 @@ export function publicLog(log: MergedLog): MergedLog {
 function publicEvent(event: MergedEvent): MergedEvent {
   const { rule, group, text, known } = event;
   const isShown = ([name]: [string, unknown]) => group !== undefined || NODE_FACTS.includes(name);
-  return {
-    ...event,
-    text: withoutQueries(rule === "config-file" ? placeOnly(text) : text),
-    known: Object.fromEntries(Object.entries(known).filter(isShown)),
-  };
+  const facts = Object.entries(known).filter(isShown)
+    .map(([name, fact]) => [name, typeof fact === "string" ? ownWords(fact) : fact]);
+  const shown = rule === "config-file"
+    ? placeOnly(withoutChangedValues(text))
+    : ownRuleText(rule, text);
+  return { ...event, text: withoutQueries(shown), known: Object.fromEntries(facts) };
+}
+
+/** Removes the values from a change that an earlier release has logged with its secrets. */
+export function withoutChangedValues(text: string): string {
+  return text.replace(/ was .*, becomes .*/s, " changes");
 }
 
 /** An error message about a place in a file may quote the text at that place. */
@@ -54,7 +85,9 @@ function keysOnly({ problem, ...rest }: ConfigStatus): ConfigStatus {
 
 /** The agent's main thread filters every snapshot, so the paths of the table are resolved only once. */
 function fieldsAt(path: string): Fields {
-  const fields = new Map<string, Fields | null>();
+  const fields = new Map<string, Fields | Reducer | null>(
+    Object.entries(REDUCED_FIELDS[path] ?? {}),
+  );
   for (const name of PUBLIC_FIELDS[path]!.split(" ")) fields.set(name, null);
   for (const inner of Object.keys(PUBLIC_FIELDS)) {
     const dot = inner.lastIndexOf(".");
@@ -75,7 +108,11 @@ function permitted(value: unknown, fields: Fields | null): unknown {
     const inner = fields.has(key) ? fields.get(key) : others;
     // An assignment to __proto__ would not create a field.
     if (inner === undefined || key === "__proto__") continue;
-    const kept = permitted((value as Record<string, unknown>)[key], inner);
+    const field = (value as Record<string, unknown>)[key];
+    if (field === undefined) continue;
+    const kept = typeof inner === "function"
+      ? permitted(inner(field as never, value as never), null)
+      : permitted(field, inner);
     if (kept !== undefined) result[key] = kept;
   }
   return result;

@@ -47,7 +47,7 @@ function event(id: number): MergedEvent {
     id,
     time,
     level: "error",
-    rule: HOSTILE,
+    rule: "disk-failed",
     node: HOSTILE,
     group: "web",
     text: HOSTILE,

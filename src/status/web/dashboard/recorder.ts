@@ -3,6 +3,7 @@ import { loggerOf } from "../../timeline/merge.ts";
 import { KEPT } from "../../timeline/node_log.ts";
 import type { MergedEvent, MergedLog } from "../../timeline/types.ts";
 import type { Snapshot } from "../messages.ts";
+import { withDetails } from "../public_status.ts";
 import { History } from "./history.ts";
 import type { Dashboard } from "./model.ts";
 
@@ -17,7 +18,7 @@ export class Recorder {
     this.#history.add(now, reports);
     this.#addEvents(snapshot.log);
     return {
-      document: snapshot.document,
+      document: withDetails(snapshot.document),
       reports,
       log: { ...snapshot.log, events: this.#events },
       series: this.#history.series(now),
