@@ -1,4 +1,4 @@
-/** Masks passwords in a resource's output, which reaches the status port, notifications and hooks. */
+/** Masks passwords in a resource's output, which reaches the events, notifications and hooks. */
 import type { ResourceBase } from "../config/types.ts";
 import { valueFilesOf, valuesSeenIn, type WithValueFiles } from "./value_files.ts";
 
@@ -22,14 +22,18 @@ type Settings =
 
 /** Masks the resource's configured secrets, credentials in URLs and assignments of passwords. */
 export function maskSecrets(text: string, resource: Settings | undefined): string {
-  return Object.entries({ ...resource?.environment, ...resource?.parameters })
-    .flatMap(([key, value]) => SECRET_KEY.test(key) ? value.split("\n") : [])
-    .concat(resource ? valuesSeenIn(valueFilesOf(resource)) : [])
+  const secrets = Object.entries({ ...resource?.environment, ...resource?.parameters })
+    .flatMap(([key, value]) => SECRET_KEY.test(key) ? [value] : [])
+    .concat(resource ? valuesSeenIn(valueFilesOf(resource)) : []);
+  return maskValues(text, secrets).replace(URL_CREDENTIALS, "://…@").replace(ASSIGNMENT, "$1…");
+}
+
+/** Masks each line of the values wherever a program has printed it. */
+export function maskValues(text: string, values: readonly string[]): string {
+  return values.flatMap((value) => value.split("\n"))
     // Output is trimmed, and a shell also joins the words of an unquoted variable with single blanks.
     .flatMap((secret) => [secret, secret.trim(), secret.trim().replace(/\s+/g, " ")])
     .filter((secret) => secret.length >= MIN_LENGTH)
     .sort((one, other) => other.length - one.length)
-    .reduce((rest, secret) => rest.replaceAll(secret, "…"), text)
-    .replace(URL_CREDENTIALS, "://…@")
-    .replace(ASSIGNMENT, "$1…");
+    .reduce((rest, secret) => rest.replaceAll(secret, "…"), text);
 }

@@ -8,13 +8,17 @@ import { object } from "@optique/core/constructs";
 import { message } from "@optique/core/message";
 import { selfCommand } from "../../os/process/self.ts";
 import { errorMessage } from "../../base/errors.ts";
-import { loadConfig } from "../../config/load.ts";
+import { loadConfig, loadText } from "../../config/load.ts";
 import { withoutQueries } from "../../base/urls.ts";
 import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
 import { isBusyBox } from "../../resource/process/busybox.ts";
 import { runCommand } from "../../resource/process/child.ts";
+import { maskValues } from "../../resource/output_secrets.ts";
+import { stateDirectory } from "../../revisions/running_config.ts";
+import { RevisionStore } from "../../revisions/store.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
+import { withoutChangedValues } from "../../status/web/public_status.ts";
 import { defineCommand } from "../base/command.ts";
 import { EXIT } from "../../base/exit.ts";
 import type { GlobalOptions } from "../base/options.ts";
@@ -48,6 +52,8 @@ const SYSTEM_COMMANDS = [
 const COMMAND_TIMEOUT_MS = 20_000;
 /** Longer output is truncated to this many final lines. */
 const MAX_LINES = 1000;
+/** The keys of the parsed configuration whose lists are a program and its arguments. */
+const COMMAND_KEYS = ["command", "start", "stop", "status", "health", "claim", "holder"];
 
 export const reportCommand = defineCommand(
   "report",
@@ -66,11 +72,14 @@ export async function runReport(options: GlobalOptions): Promise<number> {
   ];
   const { config } = loadConfig(options.config, options.paths);
   const secrets = new ScriptArguments().learn(config ?? { groups: [] });
+  const values = [config, ...await formerConfigs(options)].flatMap((each) => valuesIn("", each));
+  const unique = [...new Set(values)];
+  const mask = (text: string) => maskValues(secrets.hide(text), unique);
   for (const words of BASCULE_COMMANDS) {
     await printOutput(
       `bascule ${words.join(" ")}`,
       [...selfCommand(), ...words, ...globals],
-      secrets,
+      mask,
     );
   }
   heading(`${options.config}, as parsed`);
@@ -78,7 +87,7 @@ export async function runReport(options: GlobalOptions): Promise<number> {
   for (const [program = "", ...args] of SYSTEM_COMMANDS) {
     // BusyBox has none of the long options, which only shorten or extend the output.
     const known = await isBusyBox(program) ? args.filter((word) => !/^-.{2}/.test(word)) : args;
-    await printOutput([program, ...known].join(" "), [program, ...known], secrets);
+    await printOutput([program, ...known].join(" "), [program, ...known], mask);
   }
   return EXIT.done;
 }
@@ -91,7 +100,7 @@ function heading(text: string): void {
 async function printOutput(
   title: string,
   command: readonly string[],
-  secrets: ScriptArguments,
+  mask: (text: string) => string,
 ): Promise<void> {
   heading(title);
   const lines: string[] = [];
@@ -108,12 +117,32 @@ async function printOutput(
   } catch (error) {
     lines.push(`(${errorMessage(error)})`);
   }
-  for (const line of lines) printLine(withoutValues(secrets.hide(line)));
+  if (lines.length === 0) return;
+  for (const line of mask(lines.join("\n")).split("\n")) printLine(withoutValues(line));
 }
 
-/** Removes the values from a change that an earlier release has logged with its secrets. */
-function redactReleasedChange(line: string): string {
-  return line.replace(/ was .*, becomes .*/, " changes");
+/** The events may quote a value that the file no longer has, and the file may be invalid. */
+async function formerConfigs(options: GlobalOptions): Promise<(Config | undefined)[]> {
+  // A user who cannot read the revisions cannot read the events either.
+  const revisions = await new RevisionStore(stateDirectory(options)).list().catch(() => []);
+  return revisions.map(({ text }) => loadText(text, options.config, options.paths).config);
+}
+
+/** The arguments, and the values of environments and parameters, in a part of the configuration. */
+function valuesIn(key: string, part: unknown): string[] {
+  if (typeof part !== "object" || part === null) return [];
+  if (key === "environment" || key === "parameters") return Object.values(part).map(String);
+  const first = firstArgument(key, part);
+  if (first === undefined) return Object.entries(part).flatMap((entry) => valuesIn(...entry));
+  // A program may print only the value of an option.
+  return (part as string[]).slice(first).flatMap((word) => [word, word.replace(/^[\w.-]+=/, "")]);
+}
+
+/** The position of the first argument, if the value is a list with the arguments of a program. */
+function firstArgument(key: string, value: unknown): number | undefined {
+  if (!Array.isArray(value)) return undefined;
+  if (key === "args") return 0;
+  return COMMAND_KEYS.includes(key) ? 1 : undefined;
 }
 
 /**
@@ -121,7 +150,7 @@ function redactReleasedChange(line: string): string {
  * shows the arguments of processes.
  */
 function withoutValues(line: string): string {
-  const redacted = withoutQueries(redactReleasedChange(line))
+  const redacted = withoutQueries(withoutChangedValues(line))
     .replace(/([├└]─ *\d+ \S+) .*/, "$1 …");
   return /:\d+:\d+: \S/.test(redacted) ? redacted.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : redacted;
 }
@@ -137,11 +166,8 @@ function configuration(config: Config | undefined): string {
  * agent parameters, URLs and mount options.
  */
 function withoutSecrets(key: string, value: unknown): unknown {
-  const isCommand = ["command", "start", "stop", "status", "health", "claim", "holder", "args"]
-    .includes(key);
-  if (isCommand && Array.isArray(value)) {
-    return value.map((word, index) => index === 0 && key !== "args" ? word : "…");
-  }
+  const first = firstArgument(key, value);
+  if (first !== undefined) return (value as string[]).map((word, at) => at < first ? word : "…");
   if (["url", "proxy"].includes(key) && typeof value === "string") return discreetUrl(value);
   if (key === "options" && typeof value === "string") {
     return value.replace(/\b(\w*(?:pass|cred|secret)\w*)=[^,]*/gi, "$1=…");
