@@ -7,6 +7,7 @@ import { errorMessage } from "../base/errors.ts";
 import { Acknowledgements } from "./health/acknowledgements.ts";
 import { EvidenceKeeper } from "./health/evidence_keeper.ts";
 import { HostWatch } from "./host/host_watch.ts";
+import { PrivateFiles } from "./host/private_files.ts";
 import { pause } from "../os/process/timers.ts";
 import type { LogEvent } from "../protocol/messages.ts";
 import { copiedVoter } from "../cluster/queries.ts";
@@ -81,6 +82,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const { note } = state;
   const scheduling = setUpScheduling(config.cluster.realtime, node.name, note);
   stayResident(config, node.name, note);
+  const files = new PrivateFiles(() => state.configs.running.config, node.name, note);
   let agent: Agent | null = null;
   const stopping = new AbortController();
   const stop = () => {
@@ -106,7 +108,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
     hurryWorkers();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
-    for (const part of [state.alerts, state.host, state.acknowledgements]) {
+    for (const part of [state.alerts, state.host, state.acknowledgements, files]) {
       agent.health.subscribe((_health, document) => part.observe(document));
     }
     agent.health.subscribe((health) => report.observe(health));

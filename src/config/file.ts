@@ -86,7 +86,8 @@ function whyUnreadable(path: string, error: unknown): string {
       'of another cluster manager, run "bascule import". To use a different file, add --config FILE';
   }
   if (error instanceof Deno.errors.PermissionDenied) {
-    return "permission denied; make the file readable or run the command as root";
+    return "permission denied; run the command as root, or give the file to this user with " +
+      `"chown ${Deno.uid()}"`;
   }
   if (error instanceof TypeError) return "the file is not UTF-8 text; save it as UTF-8";
   return `cannot be read: ${errorMessage(error)}`;

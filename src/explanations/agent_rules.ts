@@ -30,6 +30,11 @@ export const AGENT_RULES = {
     "Free space on that file system, or repair its disk.",
   ),
   "state-directory-good": informational("The state directory is writable again."),
+  "file-exposed": actSoon(
+    "Other users can access the configuration, the state directory or a file of a volume, and " +
+      "the agent cannot change its mode.",
+    "Run the command in the message, or restrict the directory that contains the file.",
+  ),
   "alert-failed": actSoon(
     "A notification channel or the alert command failed, and the message will be retried. This " +
       "event is also logged when the channel works again.",

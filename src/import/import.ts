@@ -133,7 +133,7 @@ export function importConfiguration(
   const hasPassword = draft.hasPassword || PASSWORD.test(preliminary);
   if (hasPassword) {
     draft.notes.step.add(
-      "this file contains a password from the old files: keep it at mode 0600 on every node. " +
+      "this file contains a password from the old files. " +
         "To keep the password from the witness and the revisions, move it to parameter_files or " +
         "environment_files before you apply this file",
     );

@@ -2,9 +2,11 @@
 import { Buffer } from "node:buffer";
 import { basename, dirname, join } from "node:path";
 import { syncFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
+import { siblingPath } from "../../os/disk/sibling_path.ts";
+import { tryMakePrivate } from "../../os/disk/private_file.ts";
 import { CommandError } from "../../base/exit.ts";
 import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
-import { witnessIds } from "../../config/secrets/witness_account.ts";
+import { witnessAccess, witnessIds } from "../../config/secrets/witness_account.ts";
 import { ifExists, readTextOrEmpty } from "../../os/best_effort.ts";
 import { lockHolders } from "../../os/process/lock_holders.ts";
 import type { FileTransfer } from "./messages.ts";
@@ -16,6 +18,7 @@ const EITHER = `${COPYING}, or ${APPLYING}`;
 interface Entry {
   /** The path with symbolic links resolved, so that the links themselves are not replaced. */
   readonly realPath: string;
+  readonly kind: FileTransfer["kind"];
   readonly existed: boolean;
   isReplaced: boolean;
 }
@@ -80,10 +83,10 @@ export class Replacement {
       if (former?.isFile === false) {
         throw new CommandError(`${path} is not a regular file. Move it away`);
       }
+      const gid = former && groupOf(parcel, former);
+      const allowed = (kind === "configuration" ? 0o600 : parcel.mode) | witnessAccess(gid);
       // Never widen the permissions of an existing file that may contain secrets.
-      // A confined witness reads its configuration through the group.
-      const allowed = parcel.mode | (former && former.gid === witnessIds()?.gid ? 0o040 : 0);
-      const mode = former && kind !== "script" ? former.mode! & allowed : parcel.mode;
+      const mode = kind === "script" ? parcel.mode : (former?.mode ?? allowed) & allowed;
       if (former && (former.mode! & 0o777) === mode && bytes.equals(Deno.readFileSync(path))) {
         return undefined;
       }
@@ -96,10 +99,10 @@ export class Replacement {
         );
       }
       removeDrafts(realPath);
-      this.#entries.push({ realPath, existed: former !== undefined, isReplaced: false });
+      this.#entries.push({ realPath, kind, existed: former !== undefined, isReplaced: false });
       writeNewFile(staged, bytes, 0o600);
       if (Deno.uid() === 0 && owner !== undefined) changeOwner(owner, staged, path);
-      else if (Deno.uid() === 0 && former) Deno.chownSync(staged, former.uid, former.gid);
+      else if (Deno.uid() === 0 && former) Deno.chownSync(staged, former.uid, gid!);
       Deno.chmodSync(staged, mode);
       if (former) Deno.linkSync(realPath, siblingPath(realPath, "undo"));
       return staged;
@@ -128,8 +131,11 @@ export class Replacement {
   /** Commits the replacement. The previous files are kept as hidden backups. */
   commit(): void {
     this.#newFolders.length = 0;
-    for (const { realPath, existed } of this.#entries.splice(0)) {
-      if (existed) Deno.renameSync(siblingPath(realPath, "undo"), siblingPath(realPath, "old"));
+    for (const { realPath, kind, existed } of this.#entries.splice(0)) {
+      if (!existed) continue;
+      const backup = siblingPath(realPath, "old");
+      Deno.renameSync(siblingPath(realPath, "undo"), backup);
+      if (kind === "configuration") tryMakePrivate(backup);
     }
   }
 
@@ -157,12 +163,10 @@ export class Replacement {
   }
 }
 
-/**
- * Returns the path of a temporary or backup file. It is hidden, so that it is not mistaken for
- * another init script or resource agent.
- */
-export function siblingPath(realPath: string, what: "new" | "undo" | "old"): string {
-  return join(dirname(realPath), `.${basename(realPath)}.bascule-${what}`);
+/** A confined witness may have read a file of root only because every user could read it. */
+function groupOf({ path, kind }: FileTransfer, former: Deno.FileInfo): number | null {
+  const { gid } = Deno.statSync(dirname(path));
+  return kind === "configuration" && gid === witnessIds()?.gid ? gid : former.gid;
 }
 
 function realPathOf(path: string): string {

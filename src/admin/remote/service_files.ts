@@ -15,7 +15,7 @@ import { FileView } from "../../resource/comparison/file_view.ts";
 import { findAccount, findGroup } from "../../resource/process/account.ts";
 import { hasSystemd } from "../../resource/systemd/systemctl.ts";
 import type { ServiceFile, ServiceParcel } from "./messages.ts";
-import { siblingPath } from "./replacement.ts";
+import { siblingPath } from "../../os/disk/sibling_path.ts";
 import { loadProfiles } from "./security_profiles.ts";
 import {
   type Attributes,

@@ -47,7 +47,7 @@ export function deviceName({ agent, parameters }: FenceAgent): string {
 }
 
 /** The passwords that are written in the configuration file itself. */
-export function secretsOf({ parameters }: FenceAgent): string[] {
+function secretsOf({ parameters }: FenceAgent): string[] {
   return Object.entries(parameters).flatMap(([name, value]) =>
     SECRET_NAME.test(name) ? [value] : []
   );

@@ -18,6 +18,7 @@ import { draftOf } from "../../revisions/drafts.ts";
 import type { Revision } from "../../revisions/revision.ts";
 import { formatTime } from "../../status/logging.ts";
 import { defineCommand } from "../base/command.ts";
+import { printConfiguration } from "../base/draft_output.ts";
 import type { GlobalOptions } from "../base/options.ts";
 import { formatTable, printLine, writeText } from "../base/output.ts";
 
@@ -107,7 +108,7 @@ async function runShow(
   const revision = history.find(options.revision);
   // A new draft must not begin with an intermediate configuration.
   const text = options.revision === undefined && history.revisions[0]!.goal || revision.text;
-  if (options.script === undefined) writeText(Deno.stdout, draftOf({ ...revision, text }));
+  if (options.script === undefined) printConfiguration(draftOf({ ...revision, text }));
   else {
     const scripts = revision.files.filter(({ isStored }) => isStored);
     const file = scripts.find(({ path }) => path === resolve(options.script!));

@@ -5,7 +5,8 @@ import { ImportError } from "../../import/tree/item.ts";
 import { writeNewFile } from "../../os/disk/durable_file.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { reasonOf } from "../../os/disk/file_errors.ts";
-import { printError, printLine, writeText } from "../base/output.ts";
+import { printConfiguration } from "../base/draft_output.ts";
+import { printError, printLine } from "../base/output.ts";
 import { readFiles, THIS_MACHINE } from "./old_files.ts";
 import { askForGaps, fenceAgentsOf, serverOf } from "./questions.ts";
 
@@ -24,12 +25,12 @@ export interface ImportOptions {
 /** Returns exit status 0 if the result was written, even if it is incomplete. */
 export function runImport(options: ImportOptions): number {
   const { output } = options;
-  const { text, summary, hasFailed, hasPassword } = convert(options);
+  const { text, summary, hasFailed } = convert(options);
   if (hasFailed) {
     throw new CommandError([...summary, "", "No configuration was written."].join("\n"));
   }
-  if (output === undefined) writeText(Deno.stdout, text);
-  else writeResult(output, text, hasPassword ? 0o600 : 0o644);
+  if (output === undefined) printConfiguration(text);
+  else writeResult(output, text);
   printError(summary.join("\n"));
   if (output !== undefined) printLine(`${output}: written`);
   return EXIT.done;
@@ -57,9 +58,9 @@ function convert(
   }
 }
 
-function writeResult(path: string, text: string, mode: number): void {
+function writeResult(path: string, text: string): void {
   try {
-    writeNewFile(path, new TextEncoder().encode(text), mode);
+    writeNewFile(path, new TextEncoder().encode(text), 0o600);
   } catch (error) {
     const why = error instanceof Deno.errors.AlreadyExists
       ? "already exists and was not changed. Specify a different file"

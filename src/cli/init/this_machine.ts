@@ -2,8 +2,7 @@
 import { dirname } from "node:path";
 import { checkSize, DiskError } from "../../disk/disk.ts";
 import { createKeyFile } from "../../config/secrets/key_file.ts";
-import { secretsOf } from "../../agent/fencing/fence_agent.ts";
-import { type Config, devicesOf, type NodeConfig } from "../../config/types.ts";
+import type { Config, NodeConfig } from "../../config/types.ts";
 import { createFolderOf, writeNewFile } from "../../os/disk/durable_file.ts";
 import { checkHost, type Planned } from "../../admin/host_checks/check_host.ts";
 import { textsOf } from "../../resource/host/host_check.ts";
@@ -37,7 +36,7 @@ export function checkCanCreate(file: string): void {
  * kept. Otherwise `key` is written, or a random key if it is undefined.
  */
 export function writeFiles(
-  { file, cluster: { keyFile }, nodes, notify }: Config,
+  { file, cluster: { keyFile } }: Config,
   text: string,
   key?: string,
 ): void {
@@ -52,13 +51,7 @@ export function writeFiles(
       else writeNewFile(keyFile, encoder.encode(key), 0o600);
       isKeyNew = true;
     }
-    // Make the file private if it has fence passwords or the URL of a webhook, or was fetched from a
-    // server and may have other secrets.
-    const hasUrl = notify?.channels.some((channel) => "url" in channel);
-    const isPrivate = key !== undefined || hasUrl ||
-      nodes.flatMap(({ fence }) => fence.flatMap(devicesOf))
-        .some((device) => "agent" in device && secretsOf(device).length > 0);
-    writeNewFile(file, encoder.encode(text), isPrivate ? 0o600 : 0o644);
+    writeNewFile(file, encoder.encode(text), 0o600);
   } catch (error) {
     if (isKeyNew) Deno.removeSync(keyFile);
     throw notWritten(hasKey || isKeyNew ? file : keyFile, error);

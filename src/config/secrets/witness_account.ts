@@ -12,6 +12,11 @@ export function witnessIds(): { readonly uid: number; readonly gid: number } | u
   return uid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
 }
 
+/** The permission that a private file of this group keeps, so that a confined witness can read it. */
+export function witnessAccess(gid: number | null | undefined): number {
+  return gid !== undefined && gid === witnessIds()?.gid ? 0o040 : 0;
+}
+
 /** Whether this process runs under the account. */
 export function isConfined(): boolean {
   return Deno.uid() !== 0 && Deno.uid() === witnessIds()?.uid;

@@ -74,7 +74,7 @@ Deno.test("a return restores only the selected scripts, and none from a witness"
     const files = ["/opt/alert", "/opt/gw"]
       .map((path) => ({ path, kind: "script", nodes: ["a"], digest: "new" } as const));
     const inventories = ["a", "w"].map((node) => (
-      { node, files, revisions: node === holder ? [REVISION] : [], mode: 0, hasVoted: true }
+      { node, files, revisions: node === holder ? [REVISION] : [], hasVoted: true }
     ));
     const read: Sources["read"] = (_node, { path, kind }) =>
       Promise.resolve({ path, kind, base64: "", mode: 0, folderMode: 0 });
@@ -97,7 +97,7 @@ Deno.test("an inaccessible file in the directory of --files fails the run", asyn
   try {
     Deno.symlinkSync("gw", `${directory}/gw`);
     const files = [{ path: "/gw", kind: "script", nodes: ["a"], digest: "old" } as const];
-    const inventories = [{ node: "a", files, revisions: [], mode: 0, hasVoted: true }];
+    const inventories = [{ node: "a", files, revisions: [], hasVoted: true }];
     const sources = { witnesses: [], local: "a", directory, revision: undefined, inventories };
     const read = () => assert.fail("no node is asked");
     await assert.rejects(draftFiles({ ...sources, read }, [], false), /gw: cannot be read/);

@@ -90,7 +90,7 @@ assert.doesNotMatch(shown, /sync/);
 assert.match(warned, /The job in \/etc\/cron.d\/shop/);
 assert.match(warned, /\/etc\/shop.conf refers to cache, which is not in the group/);
 assert.ok(Deno.readTextFileSync(FILE).startsWith(original));
-assert.equal(Deno.statSync(FILE).mode! & 0o777, 0o640);
+assert.equal(Deno.statSync(FILE).mode! & 0o777, 0o600);
 const group = groupIn(FILE);
 const bound = [SHARE, "/srv/tables", "/srv/uploads", "/var/lib/shop"].map((path) =>
   `mount:${path}`

@@ -8,7 +8,6 @@ import type { FileTransfer } from "../../remote/messages.ts";
 import { namedFiles, readForTransfer, requireTrusted } from "../../remote/named_files.ts";
 import type { Inventory } from "../facts.ts";
 import { hasVoted } from "./memory.ts";
-import { statIfExists } from "../../../os/disk/file_errors.ts";
 
 /** Lists the files of a configuration that are copied between nodes, without their content. */
 export async function takeInventory(config: Config, node: string): Promise<Inventory> {
@@ -22,8 +21,7 @@ export async function takeInventory(config: Config, node: string): Promise<Inven
     files.push({ ...file, digest });
   }
   const revisions = await new RevisionStore(config.paths.state).list();
-  const mode = (statIfExists(config.file)?.mode ?? 0) & 0o777;
-  return { node, files, revisions, mode, hasVoted: hasVoted(config) };
+  return { node, files, revisions, hasVoted: hasVoted(config) };
 }
 
 /** Reads a file for another node. With `stored`, it has the content of an earlier revision. */

@@ -8,7 +8,7 @@ import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { textsOf } from "../../../resource/host/host_check.ts";
 import { carrierSettingChange } from "../../../resource/host/network_manager.ts";
 import { checkHost } from "../../host_checks/check_host.ts";
-import { siblingPath } from "../../remote/replacement.ts";
+import { siblingPath } from "../../../os/disk/sibling_path.ts";
 import type { HostFacts, Pending } from "../facts.ts";
 import { inspectAgentService } from "./agent_service.ts";
 import { inspectReplica } from "./disk_facts.ts";

@@ -5,7 +5,7 @@ import { tryRemove } from "../../../os/best_effort.ts";
 import { statIfExists } from "../../../os/disk/file_errors.ts";
 import { runToEnd } from "../../../os/process/run_program.ts";
 import type { StatusDocument } from "../../../status/types.ts";
-import { siblingPath } from "../../remote/replacement.ts";
+import { siblingPath } from "../../../os/disk/sibling_path.ts";
 import type { UpgradeFacts } from "../facts.ts";
 import { PROGRAM } from "../requests.ts";
 import { serviceCommand } from "./agent_service.ts";

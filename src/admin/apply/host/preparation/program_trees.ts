@@ -11,7 +11,7 @@ import { matcherOf } from "../../../../resource/comparison/exclusions.ts";
 import { FileView } from "../../../../resource/comparison/file_view.ts";
 import { mountsOf } from "../../../../resource/comparison/subjects.ts";
 import { digestOfTree, EMPTY_TREE } from "../../../../resource/comparison/trees.ts";
-import { siblingPath } from "../../../remote/replacement.ts";
+import { siblingPath } from "../../../../os/disk/sibling_path.ts";
 import { exists } from "../../../remote/service_files.ts";
 import type { Blueprint, ProgramTree } from "../../blueprint.ts";
 import { shelterOf } from "../origin/aside.ts";
