@@ -66,39 +66,47 @@ testUnless(
     }),
 );
 
-testUnless(
-  OBSTACLE,
-  "a long write is received, written and replicated in one piece",
-  () =>
-    withRig(async (rig) => {
-      const pair = await Pair.start(rig, { ...OPTIONS, timeout: 30_000 });
-      await pair.promote(pair.a);
-      await pair.connected();
-      const client = await NbdConnection.open(pair.a.socket, "data");
-      for (let count = 0; count < REQUESTS; count++) await client.write(0, DATA);
-      await client.close();
-      await expectCalls(pair.a, { recvmsg: 1, pwrite64: 1, sendmsg: 1, send: 1, syscall: 7 });
-      await expectCalls(pair.b, { recvmsg: 1, pwrite64: 1, send: 1, syscall: 5 });
-    }),
-);
+for (const encrypt of [true, false]) {
+  const link = encrypt ? "encrypted" : "plain";
+  testUnless(
+    OBSTACLE,
+    `a long write is received, written and replicated in one piece (${link})`,
+    () =>
+      withRig(async (rig) => {
+        const pair = await Pair.start(rig, { ...OPTIONS, timeout: 30_000, encrypt });
+        await pair.promote(pair.a);
+        await pair.connected();
+        const client = await NbdConnection.open(pair.a.socket, "data");
+        for (let count = 0; count < REQUESTS; count++) await client.write(0, DATA);
+        await client.close();
+        // Ciphertext is sent from a ring with send(2), or with sendmsg(2) if it wraps around.
+        const send = encrypt ? 2 : 1;
+        await expectCalls(pair.a, { recvmsg: 1, pwrite64: 1, sendmsg: 1, send, syscall: 7 });
+        await expectCalls(pair.b, { recvmsg: 1, pwrite64: 1, send: 1, syscall: 5 });
+      }),
+  );
 
-testUnless(
-  OBSTACLE,
-  "a write with FUA and a flush take one sync on each node, and one message in each direction",
-  () =>
-    withRig(async (rig) => {
-      const pair = await Pair.start(rig, { ...OPTIONS, timeout: 30_000 });
-      await pair.promote(pair.a);
-      await pair.connected();
-      const client = await NbdConnection.open(pair.a.socket, "data");
-      for (let count = 0; count < REQUESTS; count++) {
-        await client.write(0, DATA.subarray(0, 4096), { fua: true });
-        await client.flush();
-      }
-      await client.close();
-      // Each sync is followed by one sync_file_range(2). A slow disk adds any number of waits.
-      const each = { sync_file_range: 1, syscall: Infinity };
-      await expectCalls(pair.a, { ...each, sendmsg: 1, send: 2 });
-      await expectCalls(pair.b, { ...each, send: 1 });
-    }),
-);
+  testUnless(
+    OBSTACLE,
+    `a write with FUA and a flush take one sync on each node, and one message in each direction (${link})`,
+    () =>
+      withRig(async (rig) => {
+        const pair = await Pair.start(rig, { ...OPTIONS, timeout: 30_000, encrypt });
+        await pair.promote(pair.a);
+        await pair.connected();
+        const client = await NbdConnection.open(pair.a.socket, "data");
+        for (let count = 0; count < REQUESTS; count++) {
+          await client.write(0, DATA.subarray(0, 4096), { fua: true });
+          await client.flush();
+        }
+        await client.close();
+        // Each sync is followed by one sync_file_range(2). A slow disk adds any number of waits.
+        const each = { sync_file_range: 1, syscall: Infinity };
+        await expectCalls(pair.a, {
+          ...each,
+          ...(encrypt ? { send: 3 } : { sendmsg: 1, send: 2 }),
+        });
+        await expectCalls(pair.b, { ...each, send: 1 });
+      }),
+  );
+}
