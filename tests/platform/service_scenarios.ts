@@ -51,6 +51,8 @@ async function expectConfined(name: string): Promise<void> {
     );
   assert.match(await as(uid, "touch /etc/bascule/key"), /Read-only file system/);
   assert.match(await as("nobody", "cat /etc/bascule/key"), /Permission denied/);
+  const mode = await shell(`stat -c %a:%G /etc/bascule/witness/${name}/bascule.toml`);
+  assert.equal(mode, "640:bascule-witness\n");
 }
 
 /** Migrates the witness of `web`, which has run as root, and keeps its votes. */
@@ -94,6 +96,8 @@ async function template(): Promise<void> {
     const [{ name }, folder] = [cluster, `/etc/bascule/witness/${cluster.name}`];
     configure(folder, cluster);
     await shell(`chmod -R go= ${folder}`);
+    // Earlier releases have left the file readable for all, and a confined agent cannot change that.
+    if (name !== "web") await shell(`chmod 644 ${folder}/bascule.toml`);
     for (const node of ["a", "b"]) {
       await shell(`cp -a ${folder} /run/${name}-${node}-etc`);
       await startAgent(network, node, `${name}-${node}`, `/run/${name}-${node}-etc`);

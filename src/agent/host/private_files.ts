@@ -6,7 +6,7 @@
  * @module
  */
 import { shellLine } from "../../base/quote.ts";
-import { witnessAccess } from "../../config/secrets/witness_account.ts";
+import { confinedUnit, isConfined, witnessAccess } from "../../config/secrets/witness_account.ts";
 import type { Config } from "../../config/types.ts";
 import { reasonOf } from "../../os/disk/file_errors.ts";
 import { privateMode } from "../../os/disk/private_file.ts";
@@ -93,9 +93,13 @@ export class PrivateFiles {
     if (this.#exposed.has(path)) return;
     this.#exposed.add(path);
     const node = this.#node;
+    const reload = shellLine("systemctl", "reload", confinedUnit());
+    const chmod = shellLine("chmod", mode.toString(8), path);
+    const fix = isConfined()
+      ? `Run "bascule confine" and "${reload}"`
+      : `Make sure that the agent's user owns it, and run "${chmod}"`;
     const text = `Other users of ${node} can access ${path}, and the agent cannot change that: ` +
-      `${reason}. Make sure that the agent's user owns it, and run ` +
-      `"${shellLine("chmod", mode.toString(8), path)}" on ${node}`;
+      `${reason}. ${fix} on ${node}`;
     this.#note({ level: "warning", rule: "file-exposed", node, text, known: {} });
   }
 }

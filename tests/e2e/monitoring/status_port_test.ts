@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { readTextOrEmpty } from "../../../src/os/best_effort.ts";
 import { identityOf, isRunning, parentOf } from "../../../src/os/process/process.ts";
 import { long } from "../../long.ts";
+import { releasedExecutable } from "../../released/releases.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
 import { e2eTest, must, type Network } from "../network.ts";
 import type { Node } from "../node.ts";
+import { addStores } from "../snapshots.ts";
 
 /** Only a privileged process can bind this port. */
 const PORT = 940;
@@ -160,3 +162,98 @@ long(e2eTest)("a status port that is taken is a problem, and one that hangs is r
     assert.equal(alpha.log.match(/has not responded for 10 s/g)?.length, 1);
     assert.doesNotMatch(witness.log, /status port failed/, "an idle process is kept");
   }));
+
+/** The configuration has it under harmless names, and every service prints it. */
+const MARKER = "k7-tangerine";
+const PATHS = ["", "page.json", "history.json", "v1/status", "metrics", "health", "health/volumes"];
+
+/** Adds a group for each way in which a service can fail, and returns their names. */
+function addFailingGroups({ network: { directory }, nodes, configuration }: Cluster): string[] {
+  Deno.mkdirSync(`${directory}/resource.d/test`, { recursive: true });
+  for (const node of nodes) node.enter = [...node.enter, "env", `OCF_ROOT=${directory}`];
+  const script = (name: string, body: string) => {
+    Deno.writeTextFileSync(`${directory}/${name}`, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+    return `${directory}/${name}`;
+  };
+  const dies = script("dies", 'sleep 1; echo "$1"; echo "fatal $DSN" >&2; exit 41');
+  const fails = script("fails", 'echo "$1"; exit 42');
+  script(
+    "resource.d/test/agent",
+    'case $1 in start) echo "ocf-exit-reason:$OCF_RESKEY_dsn" >&2; exit 43;; monitor) exit 7;; esac',
+  );
+  const init = script(
+    "init",
+    `case $1 in start) echo ${MARKER}-4; exit 44;; status) exit 3;; esac`,
+  );
+  const resources = {
+    process: `kind = "process", name = "dies", command = ["${dies}", "${MARKER}-0"], ` +
+      `environment = { DSN = "${MARKER}-1" }`,
+    command:
+      `kind = "command", name = "fails", start = ["${fails}", "${MARKER}-2"], stop = ["true"]`,
+    ocf: `kind = "ocf", agent = "test:agent", parameters = { dsn = "${MARKER}-3" }`,
+    lsb: `kind = "lsb", script = "${init}"`,
+    health: `kind = "process", name = "sick", command = ["sleep", "1000"], start_timeout = "3s", ` +
+      `health = ["${fails}", "${MARKER}-4"]`,
+  };
+  const tables = Object.entries(resources)
+    .map(([name, resource]) => `[groups.${name}]\nresources = [{ ${resource} }]\n`);
+  Deno.writeTextFileSync(configuration, tables.join(""), { append: true });
+  return Object.keys(resources);
+}
+
+/** All that a node's port serves, including the status lines. */
+async function everything({ network }: Cluster, node: Node, groups: string[]): Promise<string> {
+  const address = network.address(node.name, 0);
+  const script = `for path; do exec 3<>/dev/tcp/${address}/${PORT} && ` +
+    `printf 'GET /%s HTTP/1.0\\r\\nHost: ${address}\\r\\n\\r\\n' "$path" >&3 && cat <&3; done; :`;
+  const paths = [...PATHS, ...groups.map((name) => `health/groups/${name}`)];
+  return await must(network.on("client", ["bash", "-c", script, "bash", ...paths]));
+}
+
+// Breaks when a password that a service prints reaches the network, a report or a local user.
+long(e2eTest)("the texts of services and the files of the last release become private", [
+  "bash",
+], async () => {
+  const released = await releasedExecutable();
+  await withCluster({}, async (cluster) => {
+    const { alpha, beta, witness, configuration } = cluster;
+    const current = alpha.executable;
+    addStores(cluster);
+    cluster.reconfigure(["[groups.web]\n", STATUS]);
+    const groups = addFailingGroups(cluster);
+    const assertWithheld = (node: Node, done: (served: string) => boolean | Promise<boolean>) =>
+      cluster.until(`the port of ${node.name} shows the failures`, async () => {
+        const served = await everything(cluster, node, groups);
+        assert.deepEqual(served.match(new RegExp(`.{0,120}${MARKER}`, "g")), null);
+        const hasCodes = [41, 42, 43, 44].every((code) => served.includes(`(exit code ${code})`));
+        return hasCodes && await done(served);
+      });
+    const haveFailed = async () => {
+      const status = await witness.status();
+      return status?.groups.filter(({ failed = {} }) => Object.keys(failed).length === 2)
+        .length === groups.length;
+    };
+    alpha.executable = beta.executable = released;
+    await cluster.start();
+    await assertWithheld(witness, haveFailed);
+
+    const files = [configuration, alpha.disk, `${alpha.disk}.store`, alpha.state];
+    await alpha.stop();
+    for (const path of files) Deno.chmodSync(path, 0o755);
+    alpha.executable = current;
+    alpha.start();
+    await cluster.until(
+      "the files are private",
+      () => files.every((path) => (Deno.statSync(path).mode! & 0o777) === 0o700),
+    );
+    await assertWithheld(alpha, haveFailed);
+    await assertWithheld(witness, haveFailed);
+    assert.ok((await alpha.bascule("health")).stdout.includes(MARKER));
+
+    // The file no longer has the values, but the events do.
+    cluster.reconfigure([MARKER, "replaced"]);
+    const report = await must(alpha.command("report"));
+    assert.match(report, /fatal …/);
+    assert.deepEqual(report.match(new RegExp(`.{0,120}${MARKER}`, "g")), null);
+  });
+});
