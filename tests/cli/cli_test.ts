@@ -83,7 +83,7 @@ test("check of a key file that others can read exits 2", async (directory) => {
 
 test("check validates the TLS files of exports, and reports each file once", async (directory) => {
   const files = `certificate = "${directory}/cert.pem", key = "${directory}/key.pem"`;
-  const where = `{ address = "tcp://127.0.0.1:10809", tls = { ${files} } }`;
+  const where = `{ address = "tcp://127.0.0.1:10809", anonymous = true, tls = { ${files} } }`;
   const file = await writeSample(
     directory,
     (text) => text.replaceAll(/^size = .*$/gm, (line) => `${line}\nexport = ${where}`),

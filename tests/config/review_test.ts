@@ -134,11 +134,11 @@ for (const [name, previous, next, expected, permits] of CASES) {
     if (expected) assert.match(lines[0]!, expected);
     const unchanged = reviewChange({ previous: [next], next });
     assert.deepEqual([...unchanged.refusals, ...unchanged.warnings], []);
-    for (const exemption of [{ isRecovery: true }, { previous: null }]) {
-      const exempt = reviewChange({ ...change, ...exemption });
-      assert.deepEqual(exempt.refusals, []);
-      assert.ok(exempt.warnings.length >= lines.length);
-    }
+    const recovery = reviewChange({ ...change, isRecovery: true });
+    assert.deepEqual([recovery.refusals, recovery.warnings.length], [[], lines.length]);
+    const unknown = reviewChange({ ...change, previous: null });
+    assert.deepEqual(unknown.refusals, []);
+    assert.ok(unknown.warnings.length >= refusals.length);
   });
 }
 

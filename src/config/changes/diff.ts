@@ -24,6 +24,7 @@ import type {
 import { formatDuration, formatSize } from "../syntax/units.ts";
 import { transitionOf } from "../constraints/group_transition.ts";
 import { isLiveVolumeChange } from "./volume_changes.ts";
+import { writtenBackup } from "./written_backup.ts";
 import {
   type ApplyMode,
   clusterApplyMode,
@@ -140,12 +141,6 @@ function diffTables(name: string, was: Table = {}, is: Table): Change[] {
     return diffKeys("volumes", { [key]: was[key] }, { [key]: is[key] })
       .map((change) => ({ ...change, name }));
   });
-}
-
-function writtenBackup(backup: NonNullable<Table>): NonNullable<Table> {
-  const { neverVerify, declinesKey, ...others } = backup;
-  const rest: NonNullable<Table> = declinesKey ? { ...others, keyFile: "none" } : others;
-  return rest.verify === null && !neverVerify ? { ...rest, verify: "monthly (default)" } : rest;
 }
 
 function groupsDiffer(

@@ -9,7 +9,10 @@ import type { Config, VolumeConfig } from "../types.ts";
 
 /** A change between valid configurations, given as the texts of their files. */
 export interface ProposedChange {
-  /** What the cluster has already accepted. It is empty for a new cluster, and null if unknown. */
+  /**
+   * What the cluster has already accepted, which is nothing for a new cluster. If it is unknown, and
+   * therefore null, all hazards are warnings.
+   */
   readonly previous: readonly string[] | null;
   readonly next: string;
   /** Whether this is a restore, an undo or a return to a revision. */
@@ -37,6 +40,8 @@ export function reviewChange({ previous, next, ...permits }: ProposedChange): Re
   const formers = (previous ?? []).map((text) => parseConfig(text, ""));
   const knownHazards = new Set(formers.flatMap(({ hazards = [] }) => hazards.map(hazardId)));
   const knownWarnings = new Set(formers.flatMap(({ problems }) => problems.map(warningId)));
+  const isNewWarning = (problem: Problem) =>
+    previous !== null && !knownWarnings.has(warningId(problem));
   const mayRefuse = previous !== null && !permits.isRecovery;
   const refusals: string[] = [];
   const warnings: string[] = [];
@@ -47,7 +52,7 @@ export function reviewChange({ previous, next, ...permits }: ProposedChange): Re
     const needsOption = isNew && UNREPLICATED.includes(hazard.kind);
     if (isNew && mayRefuse && !(needsOption && permits.allowsUnreplicated)) {
       refusals.push(needsOption ? `${text}. If this is intended, add --allow-unreplicated` : text);
-    } else if (isNew || !knownWarnings.has(warningId(problem))) warnings.push(text);
+    } else if (isNew || isNewWarning(problem)) warnings.push(text);
   }
   return { refusals, warnings, advice: config ? adviceFor(config) : [] };
 }

@@ -216,3 +216,32 @@ siteTest("one command upgrades a cluster that the last release has set up", asyn
   );
   await admin.sh("witness", "timeout 60 sh -c 'until bascule health; do sleep 0.2; done'");
 }, { more: ["client"], programs: ["tar", "xz"] });
+
+// Breaks when the step before a rollback misses a node, or when a return needs the removed key.
+long(siteTest)(
+  "an open export needs a word in the file, but a return to it does not",
+  async (admin) => {
+    await admin.init();
+    assert.match(
+      await admin.sh("node1", "bascule apply --yes --no-drill"),
+      /^OK: no problems\nThe cluster still lacks[^]*\[notify.channels.mail\][^]*\[volumes.data.backup\]/m,
+    );
+    await admin.edit('/^size/a export = { address = "tcp://127.0.0.1:10809" }');
+    for (const options of ["--yes", "--dry-run"]) await admin.refuses(/anonymous = true/, options);
+    const pushed = await admin.site.run("node1", "bascule config push --copy");
+    assert.match(pushed.stderr, /nothing was changed:\n.*anonymous = true/);
+    assert.doesNotMatch(await admin.sh("node2", `cat ${FILE}`), /^export/m);
+    await admin.edit('s/10809" }/10809", anonymous = true }/');
+    await admin.apply("applied");
+    await admin.edit("s/, anonymous = true//");
+    assert.deepEqual(interruptedBy(await admin.apply("applied")), []);
+    for (const host of ["node2", "witness"]) {
+      assert.doesNotMatch(await admin.sh(host, `grep ^export ${FILE}`), /anonymous/);
+    }
+    const [open] = (await admin.history()).map((line) => parseInt(line)).toSorted((a, b) => b - a);
+    await admin.edit("/^export/d");
+    assert.doesNotMatch(await admin.sh("node1", "bascule apply --yes"), /still lacks/);
+    await admin.apply("applied", `--yes --revision ${open}`);
+    await admin.sh("node2", `grep ^export ${FILE}`);
+  },
+);
