@@ -86,13 +86,8 @@ export function statusDocument(
     volumes: config.volumes.map((volume) => {
       const { name } = volume;
       const { path: device, reconnections } = volumes.device?.(name) ?? {};
-      const status = volumeStatus(
-        volume,
-        config,
-        seen,
-        volumes.report(name),
-        volumes.failure(name),
-      );
+      const report = volumes.report(name);
+      const status = volumeStatus(volume, config, seen, report, volumes.failure(name));
       const attachments = volume.shared && volumes.attachments?.status(name) || [];
       return {
         ...status,
@@ -103,7 +98,7 @@ export function statusDocument(
         ...(volume.shared && {
           shared: {
             primary: recordOf(name, config, seen)?.owner?.node ?? null,
-            ...(volumes.report(name)?.blocked && { blocked: true }),
+            ...(report?.blocked && { blocked: true }),
             attachments,
           },
         }),
