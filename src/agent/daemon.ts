@@ -82,7 +82,6 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
   const { note } = state;
   const scheduling = setUpScheduling(config.cluster.realtime, node.name, note);
   stayResident(config, node.name, note);
-  const files = new PrivateFiles(() => state.configs.running.config, node.name, note);
   let agent: Agent | null = null;
   const stopping = new AbortController();
   const stop = () => {
@@ -108,7 +107,7 @@ export async function runAgent(options: DaemonOptions): Promise<void> {
     if (!await awaitPowerAtBoot(config.power, outage)) return await state.configs.release();
     hurryWorkers();
     agent = Agent.start({ config, node, keys, ...state, scheduling, program });
-    for (const part of [state.alerts, state.host, state.acknowledgements, files]) {
+    for (const part of [state.alerts, state.host, state.acknowledgements, state.files]) {
       agent.health.subscribe((_health, document) => part.observe(document));
     }
     agent.health.subscribe((health) => report.observe(health));
@@ -250,7 +249,8 @@ function openState(options: DaemonOptions, program: Program) {
   const host = new HostWatch({ node: node.name, byHostName, program: program.path, configs });
   const acknowledgements = new Acknowledgements(() => configs.running.config, node.name, note);
   const evidence = new EvidenceKeeper(() => configs.running.config, node.name);
-  const reporters = { host, acknowledgements, evidence, alerts };
+  const files = new PrivateFiles(() => configs.running.config, node.name, note);
+  const reporters = { host, acknowledgements, evidence, alerts, files };
   return { voter, journal, ...reporters, crashes, configs, note, secrets, close };
 }
 

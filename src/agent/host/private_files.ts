@@ -71,7 +71,7 @@ export class PrivateFiles {
     if (this.#busy.has(path)) return;
     this.#busy.add(path);
     try {
-      // Whoever needs a missing or inaccessible file reports it.
+      // A missing or inaccessible file is reported by the code that needs it.
       const exposure = () =>
         Deno.stat(path).then(
           (info) => privateMode(info) === null ? null : privateMode(info, keptFor(info.gid)),
