@@ -44,7 +44,6 @@ export interface Imported {
   readonly account: Account;
   /** The missing values that {@link Answers} can supply. */
   readonly gaps: readonly Gap[];
-  readonly hasPassword: boolean;
 }
 
 /** Translates all files of one format and returns their trees. */
@@ -142,7 +141,7 @@ export function importConfiguration(
   const report = reportOf(draft, account, isVerbose);
   const text = writeConfiguration(draft, report, names);
   const hasFailed = draft.hasLostAllResources;
-  return { text, summary: report.lines, hasFailed, account, gaps, hasPassword };
+  return { text, summary: report.lines, hasFailed, account, gaps };
 }
 
 /** Passwords in command lines: `password=…`, `--password …`, `user:…@` in a URL, `mysql -p…`. */

@@ -69,7 +69,7 @@ Deno.test("import: a fence password makes the result private, and no report show
     ]
   ) {
     const result = importConfiguration([{ name: "old", text }], NOWHERE, {}, true);
-    assert.ok(result.hasPassword);
+    assert.match(result.text, /contains a password/);
     assert.match(result.text, /^parameters = .*"sesame"/m);
     assert.doesNotMatch(result.summary.join("\n"), /sesame/);
     assert.doesNotMatch(result.text, /^#.*sesame/m);
