@@ -34,7 +34,12 @@ export interface RequestParts extends Omit<RestartParts, "hold" | "outagesOfShut
   readonly health: Pick<StatusProvider, "status">;
   readonly crashes: { clear(): void };
   readonly event: (event: ClusterEvent) => void;
-  readonly note: (level: LogEvent["level"], rule: LogEvent["rule"], text: string) => void;
+  readonly note: (
+    level: LogEvent["level"],
+    rule: LogEvent["rule"],
+    text: string,
+    known?: LogEvent["known"],
+  ) => void;
 }
 
 /**
@@ -103,7 +108,9 @@ export class Requests {
     if (command.type === "restart") {
       const { group, resource, disconnect = false } = command;
       const what = resource ?? group ?? "the agent";
-      note("info", "command", `Command received: restart ${what} on ${state.self.node}`);
+      const text = `Command received: restart ${what} on ${state.self.node}`;
+      // These fields end the watch of an earlier command that has moved the group.
+      note("info", "command", text, group === undefined ? {} : { type: command.type, group });
       if (group === undefined) return this.#restart(disconnect);
       const name = groupNamedOn(state.config.groups, group, state.self.node)?.name ?? group;
       return restartGroup(state, groups, name, resource);
