@@ -142,7 +142,7 @@ siteTest("a lost site is rebuilt from the newest complete set of backups", async
     `\\n[volumes.${name}.backup]\\nto = "ssh://root@10.88.0.9/var/vault"`;
   await admin.init();
   await admin.edit(WAL + backup("data") + backup("wal"));
-  await admin.edit('s|:\\(694[12]\\)" }|:\\1", store = "/var/\\1.store" }|');
+  await admin.edit('s|\\(:\\(694[12]\\)"]*\\) }|\\1, store = "/var/\\2.store" }|');
   await admin.sh("witness", "mkdir /var/vault");
   await admin.refuses(/volumes.data.backup: without a key/, "--dry-run");
   await admin.edit('/^to = /a key_file = "none"');
