@@ -25,15 +25,17 @@ export function maskSecrets(text: string, resource: Settings | undefined): strin
   const secrets = Object.entries({ ...resource?.environment, ...resource?.parameters })
     .flatMap(([key, value]) => SECRET_KEY.test(key) ? [value] : [])
     .concat(resource ? valuesSeenIn(valueFilesOf(resource)) : []);
-  return maskValues(text, secrets).replace(URL_CREDENTIALS, "://…@").replace(ASSIGNMENT, "$1…");
+  return secretLines(secrets).reduce((rest, secret) => rest.replaceAll(secret, "…"), text).replace(
+    URL_CREDENTIALS,
+    "://…@",
+  ).replace(ASSIGNMENT, "$1…");
 }
 
-/** Masks each line of the values wherever a program has printed it. */
-export function maskValues(text: string, values: readonly string[]): string {
+/** The forms in which a program may print the lines of these values, the longest first. */
+export function secretLines(values: readonly string[]): string[] {
   return values.flatMap((value) => value.split("\n"))
     // Output is trimmed, and a shell also joins the words of an unquoted variable with single blanks.
     .flatMap((secret) => [secret, secret.trim(), secret.trim().replace(/\s+/g, " ")])
     .filter((secret) => secret.length >= MIN_LENGTH)
-    .sort((one, other) => other.length - one.length)
-    .reduce((rest, secret) => rest.replaceAll(secret, "…"), text);
+    .sort((one, other) => other.length - one.length);
 }

@@ -14,7 +14,7 @@ import { discreetUrl } from "../../config/sections/notify.ts";
 import type { Config } from "../../config/types.ts";
 import { isBusyBox } from "../../resource/process/busybox.ts";
 import { runCommand } from "../../resource/process/child.ts";
-import { maskValues } from "../../resource/output_secrets.ts";
+import { valueMask } from "./report_mask.ts";
 import { stateDirectory } from "../../revisions/running_config.ts";
 import { RevisionStore } from "../../revisions/store.ts";
 import { ScriptArguments } from "../../status/script_arguments.ts";
@@ -73,8 +73,8 @@ export async function runReport(options: GlobalOptions): Promise<number> {
   const { config } = loadConfig(options.config, options.paths);
   const secrets = new ScriptArguments().learn(config ?? { groups: [] });
   const values = [config, ...await formerConfigs(options)].flatMap((each) => valuesIn("", each));
-  const unique = [...new Set(values)];
-  const mask = (text: string) => maskValues(secrets.hide(text), unique);
+  const maskValues = valueMask([...new Set(values)], config);
+  const mask = (text: string) => maskValues(secrets.hide(text));
   for (const words of BASCULE_COMMANDS) {
     await printOutput(
       `bascule ${words.join(" ")}`,
