@@ -52,6 +52,22 @@ withDirectory("a state directory that contains the sockets keeps its mode", asyn
   assert.deepEqual(exposed(), ["state"]);
 });
 
+// Breaks when an upgrade locks the services out of a disk whose root is the state directory.
+withDirectory(
+  "in a shared state directory, only the agent's entries become private",
+  async (dir) => {
+    const { files, exposed } = setUp(dir);
+    const paths = [`${dir}/state/www`, `${dir}/state/revisions`];
+    for (const path of paths) {
+      Deno.mkdirSync(path);
+      Deno.chmodSync(path, 0o755);
+    }
+    await files.observe({ volumes: [OPEN] });
+    assert.deepEqual(exposed(), ["state"]);
+    assert.deepEqual(paths.map((path) => Deno.statSync(path).mode! & 0o777), [0o755, 0o700]);
+  },
+);
+
 withDirectory("a mode that cannot be changed is reported once", async (dir) => {
   const { files, notes, exposed } = setUp(dir);
   const { chmod } = Deno;

@@ -6,6 +6,7 @@
  * @module
  */
 import { shellLine } from "../../base/quote.ts";
+import { stateEntryOf } from "../../base/state_entries.ts";
 import { confinedUnit, isConfined, witnessAccess } from "../../config/secrets/witness_account.ts";
 import type { Config } from "../../config/types.ts";
 import { reasonOf } from "../../os/disk/file_errors.ts";
@@ -61,7 +62,7 @@ export class PrivateFiles {
     const isFirst = this.#reviewAt === 0;
     this.#reviewAt = Infinity;
     const config = this.#config();
-    if (isFirst && !sharesState(config)) await this.#protect(config.paths.state);
+    if (isFirst) { for (const path of await ownState(config)) await this.#protect(path); }
     const file = await Deno.realPath(config.file).catch(() => config.file);
     for (const path of [file, siblingPath(file, "old")]) await this.#protect(path, witnessAccess);
     this.#reviewAt = performance.now() + REVIEW_INTERVAL;
@@ -104,8 +105,15 @@ export class PrivateFiles {
   }
 }
 
-/** Services and clients must still reach what an administrator has placed in the state directory. */
-function sharesState({ paths: { state, runtime }, groups, volumes }: Config): boolean {
+/**
+ * Returns the state directory, or only the agent's entries if the directory has other uses. Services
+ * and clients must still reach what an administrator has placed there.
+ */
+async function ownState({ paths: { state, runtime }, groups, volumes }: Config): Promise<string[]> {
+  const entries = await Array.fromAsync(Deno.readDir(state)).catch(() => []);
+  const own = entries.filter(({ name }) => stateEntryOf(name) !== undefined);
+  // These paths may not exist yet.
   const needed = [`${runtime}/`, groups, volumes.map((volume) => volume.export)];
-  return JSON.stringify(needed).includes(`${state}/`);
+  const isShared = own.length < entries.length || JSON.stringify(needed).includes(`${state}/`);
+  return isShared ? own.map(({ name }) => `${state}/${name}`) : [state];
 }
