@@ -5,6 +5,7 @@ import { parseConfig } from "../../config/parse.ts";
 import { openText } from "../../config/selection.ts";
 import type { Config } from "../../config/types.ts";
 import { readRunningConfig } from "../../revisions/running_config.ts";
+import type { Revision } from "../../revisions/revision.ts";
 import { RevisionStore } from "../../revisions/store.ts";
 import type { ConfigStatus } from "../../status/types.ts";
 import { printError } from "../base/output.ts";
@@ -16,10 +17,14 @@ export async function reviewPush(
   allowsUnreplicated: boolean,
 ): Promise<void> {
   const next = openText(config.file);
-  const previous = await acceptedTexts(config, next, agent);
+  // A user who may use the agent's socket may still be unable to read the state directory.
+  const revisions = await new RevisionStore(config.paths.state).list().catch(() => []);
+  const previous = acceptedTexts(config, next, revisions, agent);
   const { refusals, warnings } = reviewChange({
     previous: previous.length > 0 ? previous : null,
     next,
+    // The manual undoes a push by pushing the previous file.
+    isRecovery: revisions.some(({ hash, isApplied }) => isApplied && hash === config.hash),
     allowsUnreplicated,
   });
   for (const text of warnings) printError(`warning: ${text}`);
@@ -31,13 +36,12 @@ export async function reviewPush(
   ].join("\n"));
 }
 
-async function acceptedTexts(
+function acceptedTexts(
   { file, paths }: Config,
   next: string,
+  revisions: readonly Revision[],
   agent: ConfigStatus | undefined,
-): Promise<string[]> {
-  // A user who may use the agent's socket may still be unable to read the state directory.
-  const revisions = await new RevisionStore(paths.state).list().catch(() => []);
+): string[] {
   const stored = readRunningConfig(paths.state)?.text;
   if (agent === undefined) {
     return [stored, revisions.find(({ isApplied }) => isApplied)?.text].flatMap((it) => it ?? []);
