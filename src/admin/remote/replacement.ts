@@ -102,7 +102,7 @@ export class Replacement {
       this.#entries.push({ realPath, kind, existed: former !== undefined, isReplaced: false });
       writeNewFile(staged, bytes, 0o600);
       if (Deno.uid() === 0 && owner !== undefined) changeOwner(owner, staged, path);
-      else if (Deno.uid() === 0 && former) Deno.chownSync(staged, former.uid, gid!);
+      else if (Deno.uid() === 0 && former) Deno.chownSync(staged, userOf(parcel, former), gid!);
       Deno.chmodSync(staged, mode);
       if (former) Deno.linkSync(realPath, siblingPath(realPath, "undo"));
       return staged;
@@ -167,6 +167,12 @@ export class Replacement {
 function groupOf({ path, kind }: FileTransfer, former: Deno.FileInfo): number | null {
   const { gid } = Deno.statSync(dirname(path));
   return kind === "configuration" && gid === witnessIds()?.gid ? gid : former.gid;
+}
+
+/** An agent in a container owns the directory, and may have read root's file as any user could. */
+function userOf({ path, kind }: FileTransfer, former: Deno.FileInfo): number | null {
+  const wasPublic = kind === "configuration" && former.uid === 0 && (former.mode! & 0o004) !== 0;
+  return wasPublic ? Deno.statSync(dirname(path)).uid : former.uid;
 }
 
 function realPathOf(path: string): string {
