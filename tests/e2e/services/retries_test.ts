@@ -147,7 +147,7 @@ for (
           await sleep(TURN / 2);
           await cluster.waitForOwner(cluster[repaired]);
           // Breaks when the two versions take and release the group in a loop.
-          assert.ok((await witness.group())!.epoch <= 5, witness.log);
+          assert.ok((await witness.group())!.epoch! <= 5, witness.log);
         },
       ),
   );
