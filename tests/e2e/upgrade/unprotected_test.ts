@@ -166,5 +166,10 @@ long(e2eTest)(
       await say(alpha, "config", "push");
       await cluster.until("all is well", async () => (await alpha.bascule("health")).code === 0);
       assert.match(await say(alpha, "backup", "run", "data"), /created backup 1/);
+      // The first file has the same repository without the key, but returning to it is an undo.
+      cluster.reconfigure(["/ignored", "/other"]);
+      await say(alpha, "config", "push");
+      cluster.reconfigure(["/other", "/ignored"], [NO_KEY, "keep = 5"]);
+      await say(alpha, "config", "push");
     }),
 );
