@@ -109,7 +109,11 @@ Deno.test("an addition replaces nothing that the node had before, and needs no n
   const at = (name: string) => `${folder.path}/${name}`;
   const files = words("created/conf older missing").map((name) => fileOf(at(name), "origin"))
     .concat(fileOf(at("created/private"), "", "no-such-user"));
-  const blueprint = { files: [], addition: { files, roots: [at("created")] } };
+  const blueprint = {
+    files: [],
+    machine: { trees: [] },
+    addition: { files, roots: [at("created")] },
+  };
   const wanted = await wantedFiles(blueprint as unknown as Blueprint);
   assert.deepEqual(wanted.map(({ path }) => path), [at("created/conf"), at("missing")]);
 });
