@@ -187,6 +187,9 @@ siteTest("one command upgrades a cluster that the last release has set up", asyn
   const pids = await admin.pids();
   await admin.sh("client", `ssh 10.88.0.1 cat ${FILE} >/var/draft`);
   // Breaks when this version cannot plan with the sessions of the last release.
+  assert.deepEqual(interruptedBy(await admin.apply("applied", "--yes /var/draft", "client")), []);
+  // That release has left the file readable for all users, which is the only change.
+  for (const host of hosts) assert.match(await admin.sh(host, `stat -c %a ${FILE}`), /^6[04]0$/m);
   await admin.apply("unchanged", "--yes /var/draft", "client");
   assert.deepEqual(
     interruptedBy(await admin.apply("applied", "--yes --upgrade /var/draft", "client")),
