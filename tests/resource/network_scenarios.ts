@@ -9,6 +9,7 @@ import { decodeAttributes } from "../../src/os/net/netlink_message.ts";
 import { NETLINK, request } from "../../src/os/net/netlink_socket.ts";
 import { addRoute, deleteRoute, hasGroupSource, routeDeletion } from "../../src/os/net/routes.ts";
 import { PacketSocket } from "../../src/os/net/packet.ts";
+import { sleep } from "../../src/os/process/timers.ts";
 import type { ResourceContext } from "../../src/resource/kind.ts";
 import { nextAnnouncement } from "../../src/resource/kinds/address_keeper.ts";
 import { createResource } from "../../src/resource/runner/resource.ts";
@@ -124,6 +125,8 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       await assertSource(1);
       for (const each of all) each.resume!();
       await assertSource(5);
+      // The kernel dates an address in steps of 10 ms, so it must be older than that to be told apart.
+      await sleep(20);
       await run(`ip address delete ${prefix} dev v0`);
       for (const each of all) assert.equal((await each.monitor(never())).state, "running");
       await assertSource(5);

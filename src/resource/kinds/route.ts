@@ -114,7 +114,8 @@ export class RouteKind implements ResourceKind {
 
   /**
    * An IPv6 route survives the removal of its source address, but no longer has a source. The
-   * kernel would then reject the renewal as a duplicate.
+   * kernel would then reject the renewal as a duplicate. The creation time cannot reveal an address
+   * that is replaced within its first 10 ms.
    */
   #removeIfSourceChanged(): boolean {
     const { source } = this.#config;
