@@ -38,7 +38,7 @@ e2eTest(
     }),
 );
 
-e2eTest("the witness shows the output of a failed service, and its dashboard shows it once", [
+e2eTest("the witness shows the output of a failed service, and its dashboard only the exit code", [
   "chromium",
 ], () =>
   withSite(async ({ node1, witness, open, url, script }) => {
@@ -48,14 +48,9 @@ e2eTest("the witness shows the output of a failed service, and its dashboard sho
     const page = await open(url(witness));
     await shown(page, ".problem h2", /^Group web has failed on node1 and node2\.$/);
     await shown(page, ".incident", /Group web failed on node/);
-    const visible = await page.locator("body").innerText();
-    assert.equal(visible.split(cause).length, 2, visible);
-    // The events and the decision quote the last line too.
-    await shown(page, ".problem .cause", last);
-    assert.doesNotMatch(
-      await page.locator("#groups").innerText() + await page.locator("#timeline").innerText(),
-      new RegExp(last),
-    );
+    await shown(page, ".problem", "On node1: process:app (exit code 1)");
+    const html = await page.content();
+    assert.deepEqual([html.includes(cause), html.includes(last)], [false, false]);
     for (const command of ["status", "health"]) {
       const { stdout } = await witness.bascule(command);
       assert.equal(stdout.split(cause).length, 2, stdout);
