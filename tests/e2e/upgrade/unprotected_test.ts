@@ -18,7 +18,7 @@ function openExport(network: Network): string {
   return `{ address = "tcp://${VIRTUAL_ADDRESS}:10809", tls = "none", ${allow} }`;
 }
 
-/** One process of QEMU on another machine, which has no credentials and reconnects by itself. */
+/** One process of QEMU on another machine, which has no credentials and reconnects automatically. */
 class Client implements AsyncDisposable {
   /** Block N has been filled with the byte N + 1. */
   written = 0;
