@@ -1,4 +1,4 @@
-/** What a new group's services need on a node, and the work that makes a node like their origin. */
+/** What a group's services need on a node, and the work that makes a node like their origin. */
 import type { Copied } from "../../resource/comparison/copied.ts";
 import type { ServiceFile } from "../remote/messages.ts";
 
@@ -26,6 +26,8 @@ export interface WantedUser extends WantedGroup {
   readonly shell: string;
   /** The hash, if the services let people log in. */
   readonly password?: string;
+  /** The day on which that password was set, as in shadow(5). */
+  readonly passwordDay?: number;
   /** The day on which the account expires, as in shadow(5). */
   readonly expires?: string;
 }
@@ -105,6 +107,8 @@ export interface Blueprint extends WantedAccounts {
   /** The paths below which the nodes must have the same files, and the files that the origin has there. */
   readonly roots: readonly string[];
   readonly present: readonly string[];
+  /** The further paths that earlier runs have made equal. Version 0.6.0 does not send them. */
+  readonly recorded?: readonly string[];
   /** The programs without a package, which only run on this architecture. */
   readonly programs: readonly string[];
   readonly architecture: string;

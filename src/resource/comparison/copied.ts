@@ -57,8 +57,18 @@ export function copiedIn(text: string, { services }: CopiedPlace): Copied {
   }
 }
 
+function copiedFor(config: Config, ...groups: readonly GroupConfig[]): Copied {
+  const place = copiedPlace(config, ...groups);
+  return copiedIn(readTextOrEmpty(place.file), place);
+}
+
 /** The paths that were copied for any group. */
 export function copiedPaths(config: Config): readonly string[] {
-  const place = copiedPlace(config, ...config.groups);
-  return copiedIn(readTextOrEmpty(place.file), place).paths;
+  return copiedFor(config, ...config.groups).paths;
+}
+
+/** The settings that were copied for a group, including directories that are compared as a whole. */
+export function recordedPaths(config: Config, group: GroupConfig): string[] {
+  const { paths, trees } = copiedFor(config, group);
+  return [...paths, ...trees.filter((path) => path.startsWith("/etc/"))];
 }

@@ -14,7 +14,8 @@ export interface Need {
   readonly isFixed: boolean;
 }
 
-async function rowsOf(table: "passwd" | "group" | "shadow"): Promise<string[][]> {
+/** The local entries of a table, divided into their fields. */
+export async function rowsOf(table: "passwd" | "group" | "shadow"): Promise<string[][]> {
   const path = `/etc/${table}`;
   const text = statIfExists(path) === undefined ? "" : await Deno.readTextFile(path);
   return text.split("\n").filter((line) => /^[^#+:-][^:]*:/.test(line)).map((it) => it.split(":"));
@@ -48,7 +49,7 @@ export async function wantedAccounts(
       const [id, own] = [Number(uid), needsOf("user", name)];
       const logsIn = hasLogins && isPerson(id);
       if (id === 0 || own.length === 0 && !logsIn || isExcepted(`user:${name}`)) return [];
-      const [, password = "", , , , , , expires] = shadow.get(name) ?? [];
+      const [, password = "", day, , , , , expires] = shadow.get(name) ?? [];
       const info = view.isMounted(dirname(home)) || /^(\/var)?\/run\//.test(home)
         ? undefined
         : statIfExists(home);
@@ -61,7 +62,7 @@ export async function wantedAccounts(
             !ADMINISTRATIVE_GROUPS.includes(group) && !isExcepted(`group:${group}`)
           ),
         ...info?.isDirectory && info.uid === id && { homeMode: info.mode! & 0o7777 },
-        ...hasLogins && password.includes("$") && { password },
+        ...hasLogins && password.includes("$") && { password, passwordDay: Number(day) || 0 },
         ...expires && { expires },
       }];
     },

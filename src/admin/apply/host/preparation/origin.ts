@@ -1,11 +1,12 @@
 /**
- * Describes the services of a new group on its origin. It observes and scans them as the agents will,
- * so that a node with everything in the blueprint has no difference to report.
+ * Describes the services of a group on the node that runs them, which is the origin of the copy. It observes
+ * and scans them as the agents do, so that a node with everything in the blueprint has no difference to report.
  */
 import { Buffer } from "node:buffer";
 import { resolve } from "node:path";
 import { letsUsersLogIn } from "../../../../base/known_services.ts";
 import { pathsIn, settingsIn } from "../../../../base/settings_file.ts";
+import { writtenName } from "../../../../config/constraints/instances.ts";
 import { mountPointOf } from "../../../../config/constraints/kind_traits.ts";
 import type { Config, GroupConfig } from "../../../../config/types.ts";
 import { readTextOrEmpty } from "../../../../os/best_effort.ts";
@@ -14,6 +15,7 @@ import { listeningSockets } from "../../../../os/net/listeners.ts";
 import { cgroupDirectory, pidsBelow } from "../../../../os/process/cgroup.ts";
 import { executableOf, identityOf } from "../../../../os/process/process.ts";
 import { withTimeout } from "../../../../os/process/timers.ts";
+import { recordedPaths } from "../../../../resource/comparison/copied.ts";
 import { isCommonFolder, matcherOf } from "../../../../resource/comparison/exclusions.ts";
 import { FileView } from "../../../../resource/comparison/file_view.ts";
 import { type Inventory, MAX_ITEMS, MISSING } from "../../../../resource/comparison/inventory.ts";
@@ -52,13 +54,16 @@ const SYSTEM =
 const SPARE_ITEMS = 200;
 
 /** Null if the group has nothing to compare. It changes nothing. */
-export function describeServices(config: Config, name: string): Promise<Blueprint | null> {
+export function describeServices(
+  config: Config,
+  name: string,
+  origin: string,
+): Promise<Blueprint | null> {
   const group = config.groups.find((each) => each.name === name)!;
-  const origin = group.origin!;
   return withTimeout(TIMEOUT_MS, async (signal) => {
-    const { profile, loaded, started, units, unexamined } = await observe(group, signal);
+    const { profile, loaded, started, units, unexamined } = await observe(group, origin, signal);
     const subject = subjectsOf(config, (each) => each === name ? profile : undefined)
-      .find((each) => each.group === name);
+      .find((each) => each.group === writtenName(name));
     if (subject === undefined) return null;
     const query = queryWith(signal);
     const database = await openDatabase(query);
@@ -97,6 +102,7 @@ export function describeServices(config: Config, name: string): Promise<Blueprin
       ...{ group: name, origin, files, roots, present, machine, architecture: Deno.build.arch },
       programs: [...new Set([...programs, ...loaded.filter((path) => isInTrees(path, trees))])],
       ...await wantedAccounts(needs, options, scan.view),
+      recorded: recordedPaths(config, group),
       packageFormat: database?.format ?? null,
       packages: packages.filter((each) => !matcherOf(subject.except)(`package:${each.name}`)),
       obstacles: [...failure ? [failure] : [], ...problems, ...await toolObstacles(trees)].map((
@@ -193,9 +199,10 @@ async function linksToData(paths: readonly string[], view: FileView): Promise<st
   return links;
 }
 
-/** No agent runs the services yet, so their processes are found through their units. */
+/** The processes are found through their units, because the profile of an agent may come from the network. */
 async function observe(
-  { resources, origin }: GroupConfig,
+  { resources }: GroupConfig,
+  node: string,
   signal: AbortSignal,
 ): Promise<
   & { profile: Profile; loaded: string[]; started: string[]; unexamined: Set<string> }
@@ -222,7 +229,7 @@ async function observe(
   const data = resources.flatMap((each) => mountPointOf(each) ?? [])
     .filter((path) => statIfExists(path) !== undefined);
   const owners = data.length > 0 ? await ownersIn(data, signal) : { users: [], groups: [] };
-  const profile = { node: origin!, edition: 0, changed: 0, services, owners };
+  const profile = { node, edition: 0, changed: 0, services, owners };
   const unexamined = new Set<string>();
   return { profile, units, started, unexamined, loaded: await loadedFiles(pids, unexamined) };
 }
