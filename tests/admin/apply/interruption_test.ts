@@ -200,16 +200,30 @@ Deno.test("the plan lists indirect interruptions", async () => {
   };
   const cases: [string, (model: Model) => unknown, string][] = [
     [gain, () => {}, ""],
-    [gain, wasUsed, "web (volume:data, mount:/srv, systemd:app), web-resync (volume:wal)"],
+    [gain, wasUsed, "web (volume:data, mount:/srv, systemd:app)"],
     [appended("lsb:old"), ({ hosts }) => hosts.b!.strays = ["lsb:old"], "web (lsb:old)"],
     [WITH_WAL, ({ hosts }) => hosts.a!.dependents = ["systemd:x"], "web (systemd:app, systemd:x)"],
   ];
   for (const [text, change, expected] of cases) {
     const { steps, notes } = await (await edited(text, change)).apply("a", true);
     assert.equal(steps.map(describeInterruptions).join(""), expected);
-    const isResyncStaged = expected.includes("web-resync");
+    const isResyncStaged = steps.some(({ stage }) => stage?.includes("temporary group"));
+    assert.equal(isResyncStaged, change === wasUsed);
     assert.equal(/cannot fail over/.test(notes.join()), text.includes("wal") && !isResyncStaged);
   }
+});
+
+// Breaks when a group is taken for the temporary one of a stage, only because of its name.
+Deno.test("the interruption of an administrator's group web-resync is listed", async () => {
+  const own = `[groups.web-resync]\nresources = ["volume:wal"]\n${volume("wal", 6942)}`;
+  const model = await edited(BASE + own);
+  model.hosts.a!.disks.set("/dev/a-wal", { data: "log" });
+  model.adopt.set("wal", "a");
+  await model.apply("a");
+  model.adopt.clear();
+  model.hosts.a!.file = BASE;
+  const { steps } = await model.apply("a", true);
+  assert.equal(steps.map(describeInterruptions).join(""), "web-resync (volume:wal)");
 });
 
 Deno.test("a failure at the first health check restores the groups, but not the size", async () => {

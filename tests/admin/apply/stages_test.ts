@@ -38,6 +38,7 @@ siteTest("a group can fail over during the first resync of its new volume", asyn
   const result = await admin.apply("applied", "--yes --overwrite /var/fast");
   assert.match(result.steps[0]!.stage!, /^synchronize wal|^complete/);
   assert.ok(interruptedBy(result).includes("systemd:app"));
+  assert.ok(!interruptedBy(result).includes("volume:wal"));
   assert.deepEqual(result.outlook.map(({ group }) => group), ["web"]);
   await admin.sh(result.outlook[0]!.node!, "systemctl is-active app");
   await admin.sh("node2", "qemu-io -rU -f raw -c 'read -P 7 0 400M' /var/wal");

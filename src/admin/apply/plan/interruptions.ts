@@ -2,6 +2,8 @@
 import type { ChangeFacts } from "../../../config/changes/change.ts";
 import { constraintsOf } from "../../../config/constraints/constraints.ts";
 import { checksOn } from "../../../config/constraints/check_results.ts";
+import { isResyncGroup } from "../../../config/constraints/resync_group.ts";
+import { valueAt } from "../../../config/syntax/toml_edit.ts";
 import { scriptsIn } from "../../../resource/host/named_files.ts";
 import type { GroupStatus } from "../../../status/types.ts";
 import type { HostFacts } from "../facts.ts";
@@ -41,15 +43,27 @@ export function uncontrolled(
     })).filter(({ resources }) => resources.length > 0);
 }
 
-/** Adds the units that systemd stops with the interrupted ones, and lists each group once. */
-export function withDependentUnits({ hosts }: Situation, step: Step): Step {
-  const services = hosts.flatMap(({ services }) => services);
-  const interrupts = [...Map.groupBy(step.interrupts, ({ group }) => group)].map(([group, all]) => {
+/** Adds the units that systemd stops with the interrupted ones, and lists each service's group once. */
+export function withDependentUnits(situation: Situation, step: Step): Step {
+  const services = situation.hosts.flatMap(({ services }) => services);
+  const noticed = step.interrupts.filter(({ group }) => !isTemporary(situation, group));
+  const interrupts = [...Map.groupBy(noticed, ({ group }) => group)].map(([group, all]) => {
     const ids = all.flatMap(({ resources }) => resources);
     const more = services.filter(({ id }) => ids.includes(id)).flatMap((it) => it.dependents);
     return { group, resources: [...new Set([...ids, ...more])] };
   });
   return { ...step, interrupts };
+}
+
+/**
+ * Whether a group only synchronizes a volume for a later stage, and so serves no client. An
+ * administrator's group can have the same name and form, but is in a revision that is not a stage.
+ */
+function isTemporary({ status, revisions }: Situation, name: string): boolean {
+  const group = status?.groups.find((it) => it.name === name);
+  if (group === undefined || !isResyncGroup(status!, group)) return false;
+  const having = revisions.filter(({ text }) => valueAt(text, ["groups", name]) !== undefined);
+  return having.length > 0 && having.every(({ goal }) => goal !== undefined);
 }
 
 /** The running groups that may fail back to a node once its agent has started. */
