@@ -47,6 +47,7 @@ interface ApplyOptions extends SubjectOptions {
   readonly release: string | undefined;
   readonly yes: boolean | undefined;
   readonly json: boolean;
+  readonly verbose: boolean;
   readonly adopt: readonly string[];
   readonly empty: readonly string[];
   readonly ignoreChecks: boolean;
@@ -81,6 +82,10 @@ export const applyCommand = defineCommand(
     })),
     dryRun: option("--dry-run", {
       description: message`Only print the plan. The exit code is 5 if it has steps.`,
+    }),
+    verbose: option("--verbose", {
+      description:
+        message`Print each step of the plan. By default, the similar steps of a node share a line, unless they interrupt a service or destroy data.`,
     }),
     yes: yesOption,
     json: option("--json", {
@@ -228,7 +233,7 @@ async function apply(options: ApplyOptions, report: Report, output: Output): Pro
     say("Nothing to do: the cluster has already ended.");
     return EXIT.done;
   }
-  for (const line of planLines(job.plan)) say(line);
+  for (const line of planLines(job.plan, options)) say(line);
   if (options.dryRun) return steps.length === 0 ? EXIT.done : EXIT.pending;
   if (steps.length === 0) {
     // A script that no group uses may have changed, although no other node needs a copy.

@@ -9,9 +9,10 @@ import {
   type Step,
 } from "../../admin/apply/steps.ts";
 import { minuteText } from "../../base/format.ts";
+import { describeSteps, similarSteps } from "./step_summary.ts";
 
 /** The differences, the steps with their interruptions, the expected result, notes and warnings. */
-export function planLines(plan: Plan): string[] {
+export function planLines(plan: Plan, { verbose = false } = {}): string[] {
   const { differences, steps, drills = [], notes, warnings = [], outlook } = plan;
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [title, ...lines.map((line) => `  ${line}`)];
@@ -19,7 +20,7 @@ export function planLines(plan: Plan): string[] {
   return [
     ...section("Changes:", differences),
     ...steps.length === 0 ? ["Nothing to do: the nodes match the configuration."] : [
-      ...stepLines(steps),
+      ...stepLines(steps, verbose),
       ...section("Drill (to decline it, add --no-drill):", drills.flatMap(drillLines)),
       ...isHarmless ? ["No service is interrupted."] : [],
       ...section("Afterwards:", outlook.map((each) => outlookLine(each, drills))),
@@ -29,23 +30,31 @@ export function planLines(plan: Plan): string[] {
   ];
 }
 
-function stepLines(steps: readonly Step[]): string[] {
+/** A line has the number of its first step, which the progress of the run shows too. */
+function stepLines(steps: readonly Step[], verbose: boolean): string[] {
   const width = Math.max(...steps.map(({ node }) => node.length));
-  return [...Map.groupBy(steps, ({ stage }) => stage)].flatMap(([stage, own], nth, all) => [
-    stage === undefined ? "Plan:" : `Plan for stage ${nth + 1} of ${all.length}: ${stage}`,
-    ...own.flatMap((step, index) => {
-      const start = `${String(index + 1).padStart(3)}. ${step.node.padEnd(width)}  `;
+  const stages = [...Map.groupBy(steps, ({ stage }) => stage)].map(([purpose, own]) => {
+    const sets = verbose ? own.map((step) => [step]) : similarSteps(own);
+    return { purpose, own, sets };
+  });
+  const lines = stages.flatMap(({ purpose, own, sets }, nth) => [
+    purpose === undefined ? "Plan:" : `Plan for stage ${nth + 1} of ${stages.length}: ${purpose}`,
+    ...sets.flatMap((set) => {
+      const step = set[0]!;
+      const start = `${String(own.indexOf(step) + 1).padStart(3)}. ${step.node.padEnd(width)}  `;
       const services = describeInterruptions(step);
       const warnings = [
         services && `INTERRUPTS ${services}`,
         isIrreversible(step) && "CANNOT BE UNDONE",
       ];
       return [
-        start + describeStep(step),
+        start + describeSteps(set),
         ...warnings.filter(Boolean).map((it) => " ".repeat(start.length) + it),
       ];
     }),
   ]);
+  if (stages.every(({ own, sets }) => sets.length === own.length)) return lines;
+  return [...lines, `Similar steps share a line. To see all ${steps.length} steps, add --verbose.`];
 }
 
 function drillLines(step: DrillStep): string[] {
