@@ -113,9 +113,9 @@ export function builtInDirectory(name: string): Product["builtIn"] {
   return productOf(name)?.builtIn;
 }
 
-/** Whether the configuration files of a service show that people log in with their local accounts. */
+/** Whether the configuration files of a service show that it checks the passwords of local accounts. */
 export function letsUsersLogIn(files: readonly string[]): boolean {
-  return files.some((path) => path === "/etc/postfix/main.cf" || path.startsWith("/etc/pam.d/"));
+  return files.some((path) => path.startsWith("/etc/pam.d/"));
 }
 
 /** Whether a file server confirms an upload without flushing it to its disk. */

@@ -9,6 +9,7 @@ import { isObservable, madePortable, observeService } from "../../resource/profi
 import { ownersIn } from "../../resource/profile/owners.ts";
 import type { Accounts } from "../../resource/profile/profile_types.ts";
 import { Recollection } from "../../resource/profile/recollection.ts";
+import { residentsOf } from "../../resource/profile/residents.ts";
 import { addressesOf } from "../../resource/resource_addresses.ts";
 import { processesOf, type Starter } from "../../resource/resource_processes.ts";
 import { logText } from "../../status/logging.ts";
@@ -164,11 +165,12 @@ export class ProfileWatch {
         await observeService(id, await processesOf(id, starter, origin), listening)
       ),
     );
+    const residents = await residentsOf(resources);
     if (steady.signal.aborted) return;
     const [isFirst, now] = [running.observedAt < running.since, runningMs()];
     running.observedAt = now;
     if (!this.#recollections.has(group)) this.#recollections.set(group, new Recollection());
-    const seen = { services, owners: running.owners };
+    const seen = { services, residents, owners: running.owners };
     const content = this.#recollections.get(group)!.combine(this.store.of(group), seen, now);
     running.owners = undefined;
     if (this.store.record(group, this.#node, content) || isFirst) this.#changed(group);

@@ -40,7 +40,7 @@ export function profileLines({ node, changed, services, owners }: Profile): stri
         ...listLine("listens", service.listeners.map(listenerText)),
       ])
     ),
-    ...section("owners of the files on its mounts", accounts(owners)),
+    ...section("owners of the files and homes on its mounts", accounts(owners)),
   ];
 }
 

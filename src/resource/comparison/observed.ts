@@ -28,7 +28,7 @@ export interface Observed {
   readonly accounts: readonly ObservedAccount[];
 }
 
-const LIMITS = { units: 32, programs: 64, accounts: 256 } as const;
+const LIMITS = { units: 32, programs: 64, accounts: 500 } as const;
 const UNIT = /^(?!bascule[.@-])\w[\w:.@\\-]{0,240}\.(service|socket)$/;
 const PROGRAM = /^\/(usr|s?bin|lib|opt|etc)\/[\w./@+-]{1,250}$/;
 const ACCOUNT = /^(?!\d+$|root$)[\p{L}\w][\p{L}\w.@$+\\ -]{0,99}$/u;

@@ -38,6 +38,6 @@ export interface Profile {
   /** When it last changed, in milliseconds since 1970. It is only shown. */
   readonly changed: number;
   readonly services: readonly ServiceProfile[];
-  /** The owners of the files on the group's mounts. */
+  /** The owners of the files on the group's mounts, and the users whose homes or mailboxes are there. */
   readonly owners: Accounts;
 }

@@ -19,6 +19,8 @@ export type Content = Pick<Profile, "services" | "owners">;
 export interface Observation {
   readonly services: readonly ServiceProfile[];
   readonly owners?: Accounts | undefined;
+  /** The users whose homes or mailboxes are on the mounts. The newest one comes last. */
+  readonly residents?: readonly string[];
 }
 
 const NOBODY: Accounts = { users: [], groups: [] };
@@ -31,7 +33,8 @@ export class Recollection {
   readonly #previous = new Map<string, readonly Listener[]>();
 
   /** Returns the content of the profile after an observation. `now` is in milliseconds. */
-  combine(known: Content | undefined, { services, owners }: Observation, now: number): Content {
+  combine(known: Content | undefined, observation: Observation, now: number): Content {
+    const { services, owners = NOBODY, residents = [] } = observation;
     const before = this.#seenAt;
     this.#seenAt = new Map();
     const keep = <T>(list: string, old: readonly T[], seen: readonly T[]): T[] => {
@@ -46,6 +49,17 @@ export class Recollection {
       users: keep(`${list} users`, old.users, seen.users),
       groups: keep(`${list} groups`, old.groups, seen.groups),
     });
+    // The residents have a limit of their own. It keeps the newest, which another node is likeliest to lack.
+    const isResident = new Set(residents);
+    const withoutResidents = ({ users, groups }: Accounts): Accounts => ({
+      users: users.filter((name) => !isResident.has(name)),
+      groups,
+    });
+    const others = accounts(
+      "",
+      withoutResidents(known?.owners ?? NOBODY),
+      withoutResidents(owners),
+    );
     return {
       services: services.map((seen) => {
         const old = predecessorOf(seen, known);
@@ -57,7 +71,7 @@ export class Recollection {
           listeners: this.#listeners(old.listeners, seen),
         };
       }).filter(({ programs, users }) => programs.length + users.length > 0),
-      owners: accounts("", known?.owners ?? NOBODY, owners ?? NOBODY),
+      owners: { ...others, users: [...others.users, ...tidy(residents.toReversed())].sort() },
     };
   }
 

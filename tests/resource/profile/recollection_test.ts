@@ -7,12 +7,14 @@ import {
 } from "../../../src/agent/exchange/comparison/document.ts";
 import { PROFILES_FILE, ProfileStore } from "../../../src/agent/profiles/profile_store.ts";
 import { profileLines } from "../../../src/cli/inspect/explain_profile.ts";
+import type { ResourceConfig } from "../../../src/config/types.ts";
 import type { ServiceProfile } from "../../../src/resource/profile/profile_types.ts";
 import {
   type Content,
   MAX_ENTRIES,
   Recollection,
 } from "../../../src/resource/profile/recollection.ts";
+import { residentsOf } from "../../../src/resource/profile/residents.ts";
 import { withDirectory } from "../fixtures.ts";
 
 const HOUR = 3_600_000;
@@ -52,6 +54,29 @@ Deno.test("the account of a session is remembered for a day", () => {
   observe(ftp({ users: ["alice"] }));
   assert.deepEqual(observe(ftp({ users: ["bob"] }), 23 * HOUR).users, ["alice", "bob"]);
   assert.deepEqual(observe(ftp(), 25 * HOUR).users, ["bob"]);
+});
+
+withDirectory("the users whose homes or mailboxes move are residents", async (dir) => {
+  // Breaks when a new recipient is missing on another node, or unrelated people get an account there.
+  const rows = ["www:x:33:33::/home/www", "ann:x:1000:9::/home/ann", "bob:x:1001:9::/homes/bob"];
+  Deno.writeTextFileSync(`${dir}/passwd`, rows.map((row) => `${row}:/bin/sh\n`).join(""));
+  const residentsOn = (path: string) =>
+    residentsOf([{ kind: "mount", path } as ResourceConfig], `${dir}/passwd`);
+  assert.deepEqual(await residentsOn("/home"), ["ann"]);
+  assert.deepEqual(await residentsOn("/homes/bob"), ["bob"]);
+  assert.deepEqual(await residentsOn("/var/mail"), ["ann", "bob"]);
+  assert.deepEqual(await residentsOn("/home/ann/site"), []);
+});
+
+// Breaks when a large site does not notice its newest user, or its users displace a daemon's account.
+Deno.test("a new resident enters a profile that is already full", () => {
+  const recollection = new Recollection();
+  const residents = Array.from({ length: 5000 }, (_, at) => `user${at}`);
+  const owners = { users: ["vmail", ...residents], groups: [] };
+  const known = recollection.combine(undefined, { services: [], residents, owners }, 0);
+  const later = { services: [], residents: [...residents, "zoe"] };
+  const { users } = recollection.combine(known, later, 1).owners;
+  assert.deepEqual([users.length, ...users.slice(-2)], [MAX_ENTRIES + 1, "vmail", "zoe"]);
 });
 
 Deno.test("a service without processes keeps its profile, and a replaced one does not", () => {

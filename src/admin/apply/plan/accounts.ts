@@ -1,6 +1,7 @@
 /** Compares the accounts of a node with those that the services have on their origin. */
 import { listed } from "../../../base/format.ts";
 import type { Profile } from "../../../resource/profile/profile_types.ts";
+import { isPerson } from "../../../resource/profile/residents.ts";
 import type {
   AccountAdditions,
   AccountKind,
@@ -43,9 +44,6 @@ export interface AccountPlan {
 
 /** These groups make a user an administrator of the machine, which no service needs. */
 export const ADMINISTRATIVE_GROUPS: readonly string[] = ["root", "sudo", "wheel", "admin"];
-
-/** The ids of people, according to the defaults of login.defs(5). */
-export const isPerson = (id: number): boolean => id >= 1000 && id <= 60_000;
 
 /** One table while the changes are played through. */
 class Table {

@@ -2,10 +2,11 @@
 import { matcherOf } from "../../../../resource/comparison/exclusions.ts";
 import type { FileView } from "../../../../resource/comparison/file_view.ts";
 import type { Query } from "../../../../resource/comparison/packages.ts";
+import { isPerson } from "../../../../resource/profile/residents.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { dirname } from "node:path";
 import type { AccountKind, WantedAccounts, WantedGroup, WantedUser } from "../../blueprint.ts";
-import { ADMINISTRATIVE_GROUPS, isPerson, type PresentAccounts } from "../../plan/accounts.ts";
+import { ADMINISTRATIVE_GROUPS, type PresentAccounts } from "../../plan/accounts.ts";
 
 /** An account that a service is known to use. */
 export interface Need {
@@ -28,13 +29,15 @@ const membersOf = (row: readonly string[]) => row[3]?.split(",") ?? [];
  * Describes the needed accounts and their groups. Those of a directory service are left out.
  *
  * @param hasLogins whether people log in with their accounts, even those who own no file yet
+ * @param residents the users whose homes or mailboxes are replicated
  * @param except the key `compare_except`
  * @param owning the groups of the data and of the configuration files
  */
 export async function wantedAccounts(
   needs: readonly Need[],
-  { hasLogins, except, owning }: {
+  { hasLogins, residents, except, owning }: {
     readonly hasLogins: boolean;
+    readonly residents: readonly string[];
     readonly except: readonly string[];
     readonly owning: readonly string[];
   },
@@ -47,7 +50,7 @@ export async function wantedAccounts(
   const users = passwd.flatMap(
     ([name = "", , uid, gid = "", comment = "", home = "", shell = ""]): WantedUser[] => {
       const [id, own] = [Number(uid), needsOf("user", name)];
-      const logsIn = hasLogins && isPerson(id);
+      const logsIn = hasLogins && isPerson(id) || residents.includes(name);
       if (id === 0 || own.length === 0 && !logsIn || isExcepted(`user:${name}`)) return [];
       const [, password = "", day, , , , , expires] = shadow.get(name) ?? [];
       const info = view.isMounted(dirname(home)) || /^(\/var)?\/run\//.test(home)
@@ -62,7 +65,8 @@ export async function wantedAccounts(
             !ADMINISTRATIVE_GROUPS.includes(group) && !isExcepted(`group:${group}`)
           ),
         ...info?.isDirectory && info.uid === id && { homeMode: info.mode! & 0o7777 },
-        ...hasLogins && password.includes("$") && { password, passwordDay: Number(day) || 0 },
+        ...(hasLogins || logsIn) && password.includes("$") &&
+          { password, passwordDay: Number(day) || 0 },
         ...expires && { expires },
       }];
     },

@@ -28,6 +28,7 @@ import { referencedFiles } from "../../../../resource/host/named_files.ts";
 import { observeService } from "../../../../resource/profile/observation.ts";
 import { ownersIn } from "../../../../resource/profile/owners.ts";
 import type { Profile } from "../../../../resource/profile/profile_types.ts";
+import { residentsOf } from "../../../../resource/profile/residents.ts";
 import { gatedUnitOf } from "../../../../resource/systemd/start_gate.ts";
 import { hasSystemd, showParts, showUnit } from "../../../../resource/systemd/systemctl.ts";
 import type { ServiceFile } from "../../../remote/messages.ts";
@@ -88,7 +89,8 @@ export function describeServices(
     const { files, targets, problems } = await packFiles(place, paths, { links, trees });
     const hasLogins = subject.hasStorage && letsUsersLogIn(present);
     const owning = [...profile.owners.groups, ...files.map((it) => `${it.group}`)];
-    const options = { hasLogins, except: subject.except, owning };
+    const residents = await residentsOf(group.resources);
+    const options = { hasLogins, residents, except: subject.except, owning };
     const needs = [...needsOf(inventory, files), ...await ownersOfTrees(whole.trees, signal)];
     const named = await namedPaths(files, started, place);
     const packages = await wantedPackages(database, found, new Map([...owners, ...targets]), named);
