@@ -8,13 +8,11 @@ import type { FileView } from "../../resource/comparison/file_view.ts";
 import { showProperty, unitsIn } from "../../resource/systemd/systemctl.ts";
 import { filesBelow, writtenFile } from "./contents.ts";
 import type { Clue } from "./directories.ts";
-import { type Account, accounts, homeClues } from "./homes.ts";
+import { type Account, accounts, homeClues, ownAccounts } from "./homes.ts";
 import { warnUnlessGone } from "../scan_errors.ts";
 import type { Service } from "./service.ts";
 import { documentRootsIn } from "./settings.ts";
 
-/** The accounts that many services share. Their files say nothing about one of them. */
-const SHARED_ACCOUNTS = ["root", "daemon", "nobody", "bin", "sys"];
 /** The directories whose entries are searched for the files of an account, besides unusual ones. */
 const AREAS = [
   "/var",
@@ -35,6 +33,7 @@ const ON_EVERY_SYSTEM = ["/home", "/srv", "/var/lib/misc"];
 /** The view keeps the search out of the file systems that may not respond. */
 export async function cluesOf(
   service: Service,
+  hasVolume: boolean,
   view: FileView,
   warnings: Set<string>,
   signal: AbortSignal,
@@ -53,7 +52,7 @@ export async function cluesOf(
         path,
       ) => ({ path, kind: "named", why: `${file.path} names it` } as const)),
     ]),
-    ...await homeClues(service, view),
+    ...await homeClues(service, hasVolume, view),
     ...packaged.filter((path) => /^\/(var|srv)\//.test(path))
       .map((
         path,
@@ -155,13 +154,6 @@ async function ofUnits({ name, units }: Service, signal: AbortSignal): Promise<C
     }
   }
   return clues;
-}
-
-/** A daemon that runs as root, or is stopped, often has an account of its own name for its workers. */
-function ownAccounts({ name, users }: Service): Account[] {
-  return accounts().filter((each) =>
-    [...users, name].includes(each.name) && !SHARED_ACCOUNTS.includes(each.name)
-  );
 }
 
 async function ofAccounts(own: readonly Account[], view: FileView): Promise<Clue[]> {

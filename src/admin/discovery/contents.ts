@@ -1,5 +1,6 @@
 /** Looks into the upper levels of the directories that a service uses. It changes nothing. */
 import { basename, dirname, join } from "node:path";
+import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
 import type { Clue, WrittenFile } from "./directories.ts";
@@ -61,6 +62,15 @@ export async function namedAfterHost(data: readonly string[], view: FileView): P
   }
   const named = found.filter((path) => isNamedAfter(host, basename(path))).sort();
   return named.filter((path) => !named.some((outer) => isWithin(dirname(path), outer)));
+}
+
+/** The files below these paths that contain the name of this host, perhaps as the key of an entry. */
+export async function mentioningHost(paths: readonly string[], view: FileView): Promise<string[]> {
+  const files = [];
+  for (const path of paths) {
+    files.push(...Deno.statSync(path).isFile ? [path] : await filesBelow(path, view));
+  }
+  return files.filter((path) => isNamedAfter(Deno.hostname(), readTextOrEmpty(path)));
 }
 
 /** Describes a regular file that a service writes. */

@@ -5,6 +5,7 @@
  * - `service.ts` examines each service with the parts of the profile and of the comparison.
  * - `clues.ts` collects the places of its files, and `directories.ts` decides about them.
  * - `contents.ts` looks into those places, and `homes.ts` finds the homes of users and administrators.
+ * - `private_files.ts` finds its secrets in /etc.
  * - `probe.ts` finds the URLs at which it answers.
  * - `obstacles.ts` reports what would not work on another node.
  *
@@ -20,7 +21,7 @@ import { FileView } from "../../resource/comparison/file_view.ts";
 import { queryWith } from "../../resource/comparison/packages.ts";
 import { isUp, unitsIn } from "../../resource/systemd/systemctl.ts";
 import { cluesOf } from "./clues.ts";
-import { cluesBehindLinks, namedAfterHost } from "./contents.ts";
+import { cluesBehindLinks, mentioningHost, namedAfterHost } from "./contents.ts";
 import {
   type Administrator,
   type Choices,
@@ -39,6 +40,7 @@ import {
   otherUsers,
   reachableListeners,
 } from "./obstacles.ts";
+import { type PrivateFile, privateFilesOf } from "./private_files.ts";
 import { probeService, virtualAddresses } from "./probe.ts";
 import { examineService, type Service, unitsNamed } from "./service.ts";
 
@@ -46,6 +48,11 @@ const TIMEOUT_MS = 300_000;
 const DEVICE = /\/run\/bascule\/|\/dev\/nbd/;
 const NETWORK_TYPES =
   /^(nfs\d?|cifs|smb\d|ceph|fuse\..*|9p|afs|lustre|ocfs2|gfs2|virtiofs|autofs)$/;
+
+/** The administrator's answers. `copy` has the paths in /etc that the other nodes need too. */
+export interface Decisions extends Choices {
+  readonly copy: readonly string[];
+}
 
 /** What to examine. */
 export interface Inquiry {
@@ -57,9 +64,10 @@ export interface Inquiry {
   readonly groups: readonly GroupConfig[];
   /** The names and addresses of the nodes, to which `apply` will log in. */
   readonly hosts: readonly string[];
+  readonly hasVolume: boolean;
   readonly choices: Choices;
-  /** Returns the final choices, and may ask about the open ones among the directories. */
-  decide(directoriesWith: (choices: Choices) => Directory[]): Choices;
+  /** Returns the final answers, and may ask about the open directories and the private files. */
+  decide(directories: readonly Directory[], files: readonly PrivateFile[]): Decisions;
 }
 
 /** The parts of a group, and what the administrator must know about it. */
@@ -74,7 +82,9 @@ export interface Discovery {
   /** The other services that use a directory of the volume, by directory. */
   readonly sharers: ReadonlyMap<string, readonly string[]>;
   readonly administrators: readonly Administrator[];
-  /** The directories in the data that a service may not find on a host with another name. */
+  /** The paths in /etc that the group compares, so that `apply` copies them. */
+  readonly copied: readonly string[];
+  /** The directories in the data and the copied files that may not work on a host with another name. */
   readonly namedAfterHost: readonly string[];
   /** The mount points that prevent the move of a chosen directory. */
   readonly mounts: readonly string[];
@@ -98,7 +108,9 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   const unexamined = new Set<string>();
   const services = await withTimeout(TIMEOUT_MS, async (signal) => {
     const all = await servicesOf(inquiry.services, [...foreign.keys()], signal);
-    for (const each of all) clues.push(...await cluesOf(each, view, unexamined, signal));
+    for (const each of all) {
+      clues.push(...await cluesOf(each, inquiry.hasVolume, view, unexamined, signal));
+    }
     return all;
   });
   const administrators = await withTimeout(
@@ -116,7 +128,9 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   for (const path of dataIn(directoriesWith(inquiry.choices))) {
     clues.push(...await cluesBehindLinks(path, view));
   }
-  const directories = directoriesWith(inquiry.decide(directoriesWith));
+  const privateFiles = await privateFilesOf(services, view);
+  const decisions = inquiry.decide(directoriesWith(inquiry.choices), privateFiles);
+  const directories = directoriesWith(decisions);
   const data = dataIn(directories);
   const sharers = new Map<string, string[]>();
   for (const path of data.filter((each) => !view.isMounted(each))) {
@@ -132,7 +146,11 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   const names = services.map(({ name }) => name);
   return {
     ...{ services: names, directories, sharers, administrators },
-    namedAfterHost: await namedAfterHost(data, view),
+    copied: decisions.copy,
+    namedAfterHost: [
+      ...await namedAfterHost(data, view),
+      ...await mentioningHost(decisions.copy, view),
+    ],
     mounts: [...new Set(mounts)],
     ...await sortedLinks(linksTo(data, clues), data, view),
     usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
@@ -175,7 +193,7 @@ function foreignMounts(
       .map(({ path, type }) => [path, `it is on ${type}, which each node must mount`] as const),
     ...groups.flatMap(({ name, resources }) =>
       resources.flatMap((each) => mountPointOf(each) ?? []).map((path) =>
-        [path, `it is on a mount of the group ${name}, so add together_with`] as const
+        [path, `it is on a mount of the group ${name}, so its use requires together_with`] as const
       )
     ),
   ]);

@@ -2,15 +2,23 @@
 import { dirname, join, resolve } from "node:path";
 import { errorMessage } from "../../base/errors.ts";
 import { CommandError } from "../../base/exit.ts";
+import { letsUsersLogIn } from "../../base/known_services.ts";
 import { namesIn, readTextOrEmpty } from "../../os/best_effort.ts";
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
 import type { Query } from "../../resource/comparison/packages.ts";
 import { missingPrograms } from "../../resource/process/program_needs.ts";
-import { ADMINISTRATIVE_GROUPS, isPerson } from "../apply/plan/accounts.ts";
+import { isPerson } from "../../resource/profile/residents.ts";
+import { ADMINISTRATIVE_GROUPS } from "../apply/plan/accounts.ts";
 import type { Administrator, Clue } from "./directories.ts";
 import type { Service } from "./service.ts";
-import { sudoersIn, usesHomes } from "./settings.ts";
+import { sudoersIn } from "./settings.ts";
+
+/** The accounts that many services share. Their files say nothing about one of them. */
+const SHARED_ACCOUNTS = ["root", "daemon", "nobody", "bin", "sys"];
+/** The bit of CAP_SETUID, from include/uapi/linux/capability.h. */
+const SETUID = 1n << 7n;
 
 /** A row of passwd(5). */
 export interface Account {
@@ -23,6 +31,13 @@ export interface Account {
 /** The local accounts. */
 export function accounts(): Account[] {
   return readTextOrEmpty("/etc/passwd").split("\n").map(accountIn);
+}
+
+/** A daemon that runs as root, or is stopped, often has an account of its own name for its workers. */
+export function ownAccounts({ name, users }: Service): Account[] {
+  return accounts().filter((each) =>
+    [...users, name].includes(each.name) && !SHARED_ACCOUNTS.includes(each.name)
+  );
 }
 
 function accountIn(line: string): Account {
@@ -95,23 +110,35 @@ async function sudoers(query: Query): Promise<string[]> {
   ];
 }
 
-/** All of /home is proposed, so that the homes of later users and of a directory service are included. */
+/** A daemon that has dropped its privileges regains them if its program has the set-user-ID bit. */
+function canActAsUsers({ name, processes, users }: Service): boolean {
+  if (processes.length === 0) return users.length === 0 && !name.endsWith(".timer");
+  return processes.some(({ pid }) => {
+    const permitted = /^CapPrm:\s*(\w+)/m.exec(readTextOrEmpty(`/proc/${pid}/status`))?.[1] ?? 0;
+    const { mode, uid } = statIfExists(`/proc/${pid}/exe`) ?? {};
+    return BigInt(`0x${permitted}`) & SETUID || uid === 0 && mode! & 0o4000;
+  });
+}
+
+/**
+ * All of /home is proposed, so that the homes of later users and of a directory service are included.
+ * A group without a volume is meant to have no data, which is doubted only if users log in.
+ */
 export async function homeClues(
-  { name, hasLogins, settings }: Service,
+  service: Service,
+  hasVolume: boolean,
   view: FileView,
 ): Promise<Clue[]> {
-  const file = settings.find(usesHomes);
-  if (file === undefined && !hasLogins) return [];
+  const hasLogins = letsUsersLogIn(service.files);
+  if (!hasVolume && !hasLogins || !canActAsUsers(service)) return [];
   const passwords = readTextOrEmpty("/etc/shadow").match(/^[^:\n]+(?=:\$)/gm) ?? [] as string[];
   const elsewhere = [];
   for (const { name, uid, home } of accounts()) {
-    const mayLogIn = isPerson(uid) || uid !== 0 && passwords.includes(name);
-    if (mayLogIn && !isWithin((await view.resolve(home)).path, "/home")) elsewhere.push(home);
+    const isUser = isPerson(uid) || hasLogins && uid !== 0 && passwords.includes(name);
+    if (isUser && !isWithin((await view.resolve(home)).path, "/home")) elsewhere.push(home);
   }
-  const isUsed = view.isMounted("/home") || namesIn("/home").length > 0;
-  const why = file === undefined
-    ? `${name} lets local users log in`
-    : `${file.path} refers to the home directories of users`;
+  const isUsed = view.isMounted("/home") || namesIn("/home").some((it) => it !== "lost+found");
+  const why = `${service.name} can act as any user`;
   return [...isUsed ? ["/home"] : [], ...elsewhere].map((path) => ({ path, kind: "home", why }));
 }
 

@@ -1,6 +1,5 @@
 /** Examines one systemd service of this machine: its processes, accounts, packages and settings. */
 import { CommandError, EXIT } from "../../base/exit.ts";
-import { letsUsersLogIn } from "../../base/known_services.ts";
 import { type SettingsFile, settingsIn } from "../../base/settings_file.ts";
 import { readTextOrEmpty } from "../../os/best_effort.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
@@ -36,8 +35,8 @@ export interface Service {
   /** Its listeners have their actual addresses. */
   readonly profile: ServiceProfile;
   readonly users: readonly string[];
-  /** Whether people log in to it with their local accounts. */
-  readonly hasLogins: boolean;
+  /** The existing files that the nodes will compare. */
+  readonly files: readonly string[];
   /** The files and directories of its packages. */
   readonly packaged: readonly string[];
   readonly settings: readonly SettingsFile[];
@@ -89,7 +88,7 @@ export async function examineService(
   return {
     ...{ name: nameOf(unit), units, processes, profile },
     users: [...new Set([...profile.users, ...named("user")])],
-    hasLogins: letsUsersLogIn(named("file").filter((path) => statIfExists(path) !== undefined)),
+    files: named("file").filter((path) => statIfExists(path) !== undefined),
     packaged: await filesOf(named("package"), signal),
     settings: named("file").flatMap((path) => {
       const { isFile = false, size = 0 } = statIfExists(path) ?? {};

@@ -1,19 +1,10 @@
 /** Reads what the configuration files of a service say about its data. It performs no I/O. */
 import type { SettingsFile } from "../../base/settings_file.ts";
 
-/** The notations of Dovecot, Samba, Apache and Exim. */
-const IN_HOMES =
-  /(?<![\w/])~\/\w|%h\/|%\{home\}|^[ \t]*(\[homes\]|UserDir[ \t]+(?!disabled)\w|dc_localdelivery='maildir_home')/im;
-
 /** The directories from which nginx or Apache serves files. */
 export function documentRootsIn({ text }: SettingsFile): string[] {
   return [...text.matchAll(/^[ \t]*(?:root|DocumentRoot)[ \t]+"?(\/[^\n";$]*)/gm)]
     .map((match) => match[1]!.trim());
-}
-
-/** Whether a file makes its service keep data in the users' home directories. */
-export function usesHomes({ text }: SettingsFile): boolean {
-  return IN_HOMES.test(text);
 }
 
 /**

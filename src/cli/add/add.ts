@@ -25,6 +25,7 @@ import {
   dataOf,
   type DirectoryOptions,
   directoryOptions,
+  loginAdvice,
   propose,
   requireOutside,
   showProposal,
@@ -110,7 +111,7 @@ async function runAdd(options: AddOptions): Promise<number> {
   withGroup(before, plain, options);
   const hosts = config!.nodes.flatMap((node) => [node.name, ...boundAddressesOf(node)]);
   const inquiry = { services: plain.services, addresses, hosts, groups: config!.groups };
-  const found = await propose(inquiry, options, true);
+  const found = await propose({ ...inquiry, hasVolume: plain.volume !== undefined }, options, true);
   showProposal(found, dryRun ? printError : printLine);
   if (dataOf(found).length > 0 && plain.volume === undefined) {
     refuse("the data need a volume. Specify an empty device with --disk");
@@ -119,11 +120,13 @@ async function runAdd(options: AddOptions): Promise<number> {
     refuse("no data were found. Specify their directory with --data, or omit --disk");
   }
   requireOutside(found, [...options.disks, options.store ?? "", resolve(file)]);
-  const after = withGroup(before, { ...plain, services: found.services, found }, options);
+  const { services, copied } = found;
+  const after = withGroup(before, { ...plain, services, copied, found }, options);
   const known = problems.map(({ message }) => message);
   for (const each of loadText(after, options.config, options.paths).problems) {
     if (!known.includes(each.message)) printError(formatProblem(file, each));
   }
+  for (const line of loginAdvice(found)) (dryRun ? printError : printLine)(line);
   if (dryRun) {
     printLine(after.slice(before.length).trim());
     return EXIT.done;

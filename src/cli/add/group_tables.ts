@@ -46,6 +46,8 @@ export interface GroupDraft {
   readonly endpoints?: readonly string[] | undefined;
   readonly health?: ReadonlyMap<string, string> | undefined;
   readonly found?: Discovery | undefined;
+  /** The paths in /etc that the other nodes need, although the comparison would not find them. */
+  readonly copied?: readonly string[] | undefined;
 }
 
 /** Labels lines with their option. */
@@ -55,7 +57,7 @@ export function from(option: string, ...lines: string[]): TextWithOption[] {
 
 /** Returns no lines for a group without resources. */
 export function groupTables(draft: GroupDraft): TextWithOption[] {
-  const { name, prefer, origin, ping, found } = draft;
+  const { name, prefer, origin, ping, found, copied = [] } = draft;
   const addresses = from("--address", ...draft.addresses.map((address) => entry(`ip:${address}`)));
   const services = from("--service", ...serviceLines(draft));
   const resources = [
@@ -73,10 +75,10 @@ export function groupTables(draft: GroupDraft): TextWithOption[] {
       '# "bascule apply" takes the accounts, packages, settings and first data from this node.',
       `origin = ${tomlString(origin)}`,
     ),
-    ...links.length === 0 ? [] : from(
+    ...links.length + copied.length === 0 ? [] : from(
       "--data",
-      "# The services reach their data through these symbolic links, so each node needs them.",
-      `compare = ${tomlArray(links)}`,
+      "# Each node needs these files, or these symbolic links to the data.",
+      `compare = ${tomlArray([...new Set([...copied, ...links])])}`,
     ),
     ...ping.length === 0 ? [] : from("--ping", `ping = ${tomlArray(ping)}`),
     ...endpointLines(draft.endpoints ?? found?.endpoints ?? []),

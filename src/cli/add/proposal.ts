@@ -4,18 +4,26 @@ import { message } from "@optique/core/message";
 import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
+import { isMaintained } from "../../admin/apply/host/preparation/created.ts";
 import {
   administratorsIn,
   type Choices,
   type Directory,
   whyUnmovable,
 } from "../../admin/discovery/directories.ts";
-import { discover, type Discovery, type Inquiry } from "../../admin/discovery/discovery.ts";
+import {
+  type Decisions,
+  discover,
+  type Discovery,
+  type Inquiry,
+} from "../../admin/discovery/discovery.ts";
+import type { PrivateFile } from "../../admin/discovery/private_files.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { listed } from "../../base/format.ts";
-import { shellLine } from "../../base/quote.ts";
+import { shellLine, tomlArray, tomlString } from "../../base/quote.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
+import { isCommonFolder, isMachineFile } from "../../resource/comparison/exclusions.ts";
 import { askLine, printError, printLine } from "../base/output.ts";
 
 /** The reasons that are shown for one directory. */
@@ -24,21 +32,26 @@ const SHOWN_PATHS = 8;
 const ATTEMPTS = 5;
 
 /** The values of {@linkcode directoryOptions}. */
-export interface DirectoryOptions extends Choices {
+export interface DirectoryOptions extends Decisions {
   readonly ignoreHostName: boolean;
 }
 
-/** The options that answer the questions about directories. */
+/** The options that answer the questions about directories and files. */
 export const directoryOptions = {
   data: multiple(option("--data", string({ metavar: "DIR" }), {
     description: message`A further directory to keep on the volume. May be repeated.`,
   })),
-  local: multiple(option("--local", string({ metavar: "DIR" }), {
+  copy: multiple(option("--copy", string({ metavar: "PATH" }), {
     description:
-      message`A directory that stays on each node, although a service uses it. May be repeated.`,
+      message`A further file or directory in /etc that the other nodes need. May be repeated.`,
+  })),
+  local: multiple(option("--local", string({ metavar: "PATH" }), {
+    description:
+      message`A directory or file that stays on each node, although a service uses it. May be repeated.`,
   })),
   ignoreHostName: option("--ignore-host-name", {
-    description: message`Continue although a directory in the data is named after this host.`,
+    description:
+      message`Continue although the data or a copied file contain the name of this host.`,
   }),
 };
 
@@ -51,11 +64,18 @@ export async function propose(
   given: DirectoryOptions,
   moves: boolean,
 ): Promise<Discovery> {
-  const choices = { data: given.data.map(movable), local: given.local.map(realPath) };
+  const choices = {
+    data: given.data.map(movable),
+    copy: given.copy.map(copyable),
+    local: given.local.map(realPath),
+  };
   const found = await discover({
     ...inquiry,
     choices,
-    decide: (directoriesWith) => moves ? decide(choices, directoriesWith) : choices,
+    decide: (directories, files) =>
+      moves
+        ? decide(choices, [...questionsAbout(directories), ...questionsAboutFiles(files, choices)])
+        : choices,
   });
   if (!moves) return found;
   refuse(conflictsOf(found, choices, given.data.map((path) => resolve(path))));
@@ -142,12 +162,25 @@ export function showProposal(found: Discovery, print = printLine): void {
   };
   section("These directories belong on the volume (to drop one, add --local DIR):", "volume");
   section("These stay on each node (to replicate one, add --data DIR):", "local");
+  if (found.copied.length > 0) print(`The other nodes get a copy of ${listed(found.copied)}.`);
   if (directories.length > 0) {
     print(
       "Add any directory with --data that only the application knows, such as one for uploads.",
     );
   }
   for (const warning of warnings) printError(`warning: ${warning}`);
+}
+
+/** A request for a page or a name is served in full, but any other test ends before the login. */
+export function loginAdvice({ services, health }: Discovery): string[] {
+  const unit = services.findLast((name) => !name.endsWith(".timer"));
+  if (unit === undefined || health.values().some((url) => /^(https?|dns):/.test(url))) return [];
+  const command = tomlArray([`/usr/local/sbin/check-${unit}`]);
+  return [
+    "No test logs in, so a drill would pass even if the other node refused every client. Write a " +
+    `script that succeeds only if it can log in, and use it in the line of ${unit}:`,
+    `  { kind = "systemd", unit = ${tomlString(unit)}, health = ${command} },`,
+  ];
 }
 
 /** The reasons for a directory, as one text. */
@@ -161,11 +194,12 @@ function some(paths: readonly string[]): string {
   return listed(more > 1 ? [...paths.slice(0, SHOWN_PATHS), `${more} more`] : paths);
 }
 
-/** One question is about one directory, or about all homes. */
+/** One question is about one directory, about all homes, or about the private files of one account. */
 interface Question {
   readonly paths: readonly string[];
   readonly doubt: string;
-  readonly isFixed: boolean;
+  /** The option that answers yes. A directory that cannot move as a whole has none. */
+  readonly option: "data" | "copy" | undefined;
 }
 
 function questionsAbout(directories: readonly Directory[]): Question[] {
@@ -177,34 +211,50 @@ function questionsAbout(directories: readonly Directory[]): Question[] {
     const doubt = `${some(paths)} may hold data${where}: ${
       reasonsOf(first)
     }. However, ${first.remark}`;
-    return { paths, doubt, isFixed: first.isFixed ?? false };
+    return { paths, doubt, option: first.isFixed ? undefined : "data" };
+  });
+}
+
+/** The files in one directory of /etc share a question, because they belong to one program. */
+function questionsAboutFiles(
+  files: readonly PrivateFile[],
+  { copy, local }: Decisions,
+): Question[] {
+  const open = files.filter(({ path }) => ![...copy, ...local].some((it) => isWithin(path, it)));
+  return [...Map.groupBy(open, ({ path }) => path.split("/")[2]).values()].map((all) => {
+    const paths = all.map(({ path }) => path);
+    const reasons = [...new Set(all.map(({ why }) => why))].join("; ");
+    const doubt = `${some(paths)} may hold passwords or keys that the other nodes need: ${reasons}`;
+    return { paths, doubt, option: "copy" };
   });
 }
 
 /** The question for a command without a terminal. */
-function withOptions({ paths, doubt, isFixed }: Question): string {
+function withOptions({ paths, doubt, option }: Question): string {
   const each = (option: string) => shellLine(...paths.flatMap((path) => [option, path]));
-  const replicate = isFixed
-    ? "keep them in a directory of their own, and add --data for that directory"
-    : `add ${each("--data")}, or --data for a part`;
-  return `${doubt}. To replicate the data, ${replicate}. To leave them on this node, add ${
-    each("--local")
-  }`;
+  const yes = option === "copy"
+    ? `copy them, add ${each("--copy")}`
+    : option === "data"
+    ? `replicate the data, add ${each("--data")}, or --data for a part`
+    : "replicate the data, keep them in a directory of their own, and add --data for that directory";
+  return `${doubt}. To ${yes}. To leave them on this node, add ${each("--local")}`;
 }
 
-function decide(given: Choices, directoriesWith: (choices: Choices) => Directory[]): Choices {
-  const questions = questionsAbout(directoriesWith(given));
+function decide(given: Decisions, questions: readonly Question[]): Decisions {
   if (!Deno.stdin.isTerminal()) refuse(questions.map(withOptions));
-  const [data, local] = [[...given.data], [...given.local]];
+  const chosen = { data: [...given.data], copy: [...given.copy], local: [...given.local] };
   for (const question of questions) {
-    const paths = question.paths.filter((path) => !data.some((outer) => isWithin(path, outer)));
+    const { option, doubt } = question;
+    const paths = question.paths.filter((path) => !chosen.data.some((it) => isWithin(path, it)));
     if (paths.length === 0) continue;
-    printError(`${question.isFixed ? withOptions(question) : question.doubt}.`);
-    const moves = !question.isFixed && askYesOrNo(`Keep ${some(paths)} on the volume?`);
-    if (question.isFixed && !askYesOrNo("Leave these data on this node?")) stop();
-    (moves ? data : local).push(...paths);
+    printError(`${option ? doubt : withOptions(question)}.`);
+    if (!option && !askYesOrNo("Leave these data on this node?")) stop();
+    const text = option === "copy"
+      ? `Copy ${some(paths)} to the other nodes?`
+      : `Keep ${some(paths)} on the volume?`;
+    chosen[option && askYesOrNo(text) ? option : "local"].push(...paths);
   }
-  return { data, local };
+  return chosen;
 }
 
 /** The end of the input looks like an empty answer, so the attempts are limited. */
@@ -217,11 +267,24 @@ function askYesOrNo(question: string): boolean {
 }
 
 function realPath(path: string): string {
-  if (!statIfExists(path)?.isDirectory) refuse([`${resolve(path)} is not a directory`]);
+  if (!statIfExists(path)) refuse([`${resolve(path)} does not exist`]);
   return Deno.realPathSync(path);
 }
 
+/** The key `compare` would override the exclusions, and so copy the identity of this machine. */
+function copyable(typed: string): string {
+  const path = resolve(typed);
+  const isOfMachine = (it: string) =>
+    isCommonFolder(it) || isMachineFile(it, []) || isMaintained(it);
+  if ([path, realPath(typed)].some(isOfMachine)) {
+    refuse([`${path} cannot be copied, because each machine needs its own`]);
+  }
+  if (!path.startsWith("/etc/")) refuse([`${path} is not in /etc. Use --data for its directory`]);
+  return path;
+}
+
 function movable(typed: string): string {
+  if (!statIfExists(typed)?.isDirectory) refuse([`${resolve(typed)} is not a directory`]);
   const path = realPath(typed);
   const why = whyUnmovable(path);
   refuse(why === undefined ? [] : [`${path} cannot move to the volume, because ${why}`]);

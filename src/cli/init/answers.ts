@@ -47,6 +47,7 @@ export interface Answers {
   /** This machine, if the services have been examined on it. */
   readonly origin?: string;
   readonly found?: Discovery;
+  readonly copied?: readonly string[];
   /** The networks that may read the dashboard. */
   readonly dashboard?: readonly string[];
   /** Each entry is a mail address, `KIND=URL` or `KIND=@FILE`. */
@@ -236,6 +237,7 @@ function groupLines(answers: Answers): TextWithOption[] {
   const names = (disks.length === 0 ? servers.map(machineOf) : pair).map(({ name }) => name);
   return groupTables({
     ...{ mount, services, addresses, ping, health, origin, found },
+    copied: answers.copied,
     name: cluster,
     prefer: origin === undefined ? names : [...new Set([origin, ...names])],
     volume: disks.length === 0 ? undefined : { name: "data", size, replicas },

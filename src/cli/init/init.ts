@@ -182,7 +182,7 @@ export const initCommand = defineCommand(
 );
 
 interface InitOptions extends GlobalOptions, SshOptions, DirectoryOptions {
-  readonly given: Omit<Answers, "file" | "paths" | "health" | "origin" | "found">;
+  readonly given: Omit<Answers, "file" | "paths" | "health" | "origin" | "found" | "copied">;
   readonly witness: boolean;
   readonly from: string | undefined;
 }

@@ -31,11 +31,12 @@ export async function withServices(answers: Answers, choices: DirectoryOptions):
   const isManual = mount !== undefined || Boolean(ownDisk(answers)?.content) ||
     answers.services.some((each) => /\.mount$|^mount:|Filesystem/.test(each));
   const hosts = servers.map(machineOf).flatMap((each) => [each.name, ...each.hosts]);
-  const inquiry = { services, addresses, hosts, groups: [] };
+  const inquiry = { services, addresses, hosts, groups: [], hasVolume: disks.length > 0 };
   if (disks.length === 0 || isManual || services.length === 0) {
-    if (choices.data.length > 0) {
-      const why =
-        "--data requires an empty --disk, no --mount, and systemd services of this machine";
+    if (choices.data.length + choices.copy.length > 0) {
+      const why = `${
+        choices.data.length > 0 ? "--data" : "--copy"
+      } requires an empty --disk, no --mount, and systemd services of this machine`;
       throw new CommandError(`init: ${why}`, EXIT.usage);
     }
     if (disks.length > 0 && !isManual && answers.services.length > 0) {
@@ -45,15 +46,16 @@ export async function withServices(answers: Answers, choices: DirectoryOptions):
     return answers;
   }
   const found = await propose(inquiry, choices, true);
-  if (found.usesDevice) return answers;
+  const { copied } = found;
+  if (found.usesDevice) return { ...answers, copied };
   showProposal(found);
   if (dataOf(found).length === 0) {
     warnOfBareVolume("no data of the services were found");
-    return answers;
+    return { ...answers, copied };
   }
   requireOutside(found, [...disks, answers.file]);
   const origin = machineOf(servers[ownPosition(answers)]!).name;
-  return { ...answers, services: found.services, origin, found };
+  return { ...answers, services: found.services, origin, found, copied };
 }
 
 function warnOfBareVolume(why: string): void {

@@ -154,20 +154,16 @@ assert.match(await addPortal(2), /may hold data, in \/var\/log\/portal\/billing\
 Deno.removeSync("/var/log/portal/billing/detail");
 
 // Breaks when the uploads of users stay behind, or an administrator's keys move with them.
-write("/etc/pam.d/portal", "auth required pam_unix.so\n");
 write("/etc/sudoers", "@includedir sudoers.d\n");
 write("/etc/sudoers.d/local", "%operators ALL=(ALL) ALL\n");
 write("/etc/ssh/ssh_config", "Host 192.0.2.2\nUser deploy\n");
 const users = ["ann", "bob", "eve", "deploy"];
 for (const name of users) write(`/home/${name}/.ssh/authorized_keys`, "");
 const rows = users.map((name, n) => `${name}:x:${5000 + n}:100::/home/${name}:/bin/sh\n`);
-write("/etc/passwd", `root:x:0:0::/root:/bin/sh\n${rows.join("")}`);
+write("/etc/passwd", `root:x:0:0::/root:/bin/sh\nportal:x:777:777::/:/bin/sh\n${rows.join("")}`);
 Deno.writeTextFileSync("/etc/group", "operators:x:5000:eve\n", { append: true });
-await systemctl("stop", "portal");
-Deno.removeSync("/run/portal.pid");
-await start("portal", portal, "Environment=LOGIN=/etc/pam.d/portal");
 const question = await addPortal(2);
-assert.match(question, /may hold data: portal lets local users log in/);
+assert.match(question, /may hold data: portal can act as any user/);
 assert.deepEqual(users.filter((name) => question.includes(`--data /home/${name}`)), ["ann", "bob"]);
 assert.match(
   await addPortal(2, "--data", "/home"),
@@ -178,3 +174,54 @@ assert.match(
   withHomes,
   /\/home\/bob +portal[^]*stay on each node[^]*\/home +each node needs the SSH/,
 );
+
+// Breaks when a group without a volume, or a service that cannot change its user, causes that question.
+assert.equal((await bascule("add", "cache", "--dry-run"))[0], 0);
+async function restartPortal(...settings: string[]): Promise<void> {
+  await systemctl("stop", "portal");
+  write("/run/portal.pid", "");
+  for (const path of ["/run/portal.pid", "/var/lib/portal/rows"]) Deno.chownSync(path, 777, 777);
+  await start("portal", portal, "Environment=SETTINGS=/etc/portal.conf", ...settings);
+}
+await restartPortal("CapabilityBoundingSet=~CAP_SETUID");
+await addPortal(0);
+Deno.writeTextFileSync("/etc/group", "portal:x:777:\nsecrets:x:778:portal\n", { append: true });
+await restartPortal("User=portal");
+assert.match(await addPortal(0), /No test logs in[^]*unit = "portal", health = \["\//);
+
+// Breaks when a daemon delivers to the homes through a set-user-ID program, as Exim does.
+const interpreter = "/usr/bin/portal-python";
+Deno.copyFileSync("/usr/bin/python3", interpreter);
+Deno.chmodSync(interpreter, 0o4755);
+const dropping =
+  `-S -c "import os; os.setresuid(777, 777, 777); exec(open('/run/server.py').read())"`;
+await restartPortal("ExecStart=", `ExecStart=${interpreter} ${dropping} portal ${portal}`);
+assert.match(await addPortal(2), /portal can act as any user/);
+await restartPortal("User=portal");
+
+// Breaks when the other node would lack a password database, or would get the files of this machine.
+function secret(path: string, uid: number, gid: number, mode = 0o640): void {
+  write(path, "secret");
+  Deno.chownSync(path, uid, gid);
+  Deno.chmodSync(path, mode);
+}
+secret("/etc/passwords.db", 0, 778);
+secret("/etc/tokens/own", 777, 0, 0o600);
+for (const path of ["portal.conf", "shadow-", "krb5.keytab", "tokens/own.bak"]) {
+  secret(`/etc/${path}`, 0, 778);
+}
+secret("/etc/public", 777, 777, 0o644);
+secret("/etc/unreadable", 0, 778, 0o600);
+secret("/etc/foreign", 5000, 100);
+const asked = [...(await addPortal(2)).matchAll(/--copy (\S+?)\.? /g)].map((match) => match[1]);
+assert.deepEqual(asked, ["/etc/passwords.db", "/etc/tokens/own"]);
+const ANSWERS = ["--copy", "/etc/passwords.db", "--local", "/etc/tokens"];
+assert.match((await bascule(...PORTAL, ...ANSWERS))[1], /^compare = \["\/etc\/passwords.db"\]$/m);
+for (const path of ["/etc", "/etc/passwd", "/etc/krb5.keytab", "/var/lib/portal"]) {
+  assert.match(await addPortal(2, ...ANSWERS, "--copy", path), /needs its own|is not in \/etc/);
+}
+
+// Breaks when the entries of a copied file count only on this host, as those of SASL do by default.
+write("/etc/passwords.db", `ann\0${Deno.hostname()}\0secret`);
+assert.match(await addPortal(2, ...ANSWERS), /is part of \/etc\/passwords.db/);
+await addPortal(0, ...ANSWERS, "--ignore-host-name");

@@ -7,7 +7,7 @@ import {
   whyUnmovable,
 } from "../../../src/admin/discovery/directories.ts";
 import { isDisposable, isNamedAfter } from "../../../src/admin/discovery/names.ts";
-import { refersTo, sudoersIn, usesHomes } from "../../../src/admin/discovery/settings.ts";
+import { refersTo, sudoersIn } from "../../../src/admin/discovery/settings.ts";
 import { pathsIn, settingsIn } from "../../../src/base/settings_file.ts";
 
 const ADMINISTRATORS = [{ name: "root", home: "/root" }, { name: "eve", home: "/srv/eve" }];
@@ -196,13 +196,7 @@ Deno.test("settings name paths outside their comments, up to a variable", () => 
   assert.equal(settingsIn("/etc/app/hook", "#!/bin/sh\nrm /srv/x"), undefined);
 });
 
-Deno.test("settings show the use of home directories and of other services", () => {
-  for (const text of ["mail = maildir:~/Maildir", "UserDir public_html", " [homes]"]) {
-    assert.ok(usesHomes(file(text)), text);
-  }
-  for (const text of ['LogFormat "%h %l"', "#UserDir public_html", "UserDir disabled"]) {
-    assert.ok(!usesHomes(file(text)), text);
-  }
+Deno.test("settings show the use of other services", () => {
   assert.ok(
     refersTo(file("pass unix:/run/php/fpm.sock;"), { address: "/run/php/fpm.sock", port: 0 }),
   );
