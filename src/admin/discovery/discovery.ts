@@ -137,11 +137,6 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     const others = await otherUsers(path, services, unexamined);
     if (others.length > 0) sharers.set(path, others);
   }
-  const mounts = [...foreign.keys(), ...table.map(({ path }) => path)].filter((mount) =>
-    data.some((path) =>
-      isWithin(mount, path) && mount !== path || foreign.has(mount) && isWithin(path, mount)
-    )
-  );
   const virtual = virtualAddresses(inquiry.addresses);
   const names = services.map(({ name }) => name);
   return {
@@ -151,7 +146,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
       ...await namedAfterHost(data, view),
       ...await mentioningHost(decisions.copy, view),
     ],
-    mounts: [...new Set(mounts)],
+    mounts: mountsInTheWay(data, foreign, table),
     ...await sortedLinks(linksTo(data, clues), data, view),
     usesDevice: services.some(({ settings }) => settings.some(({ text }) => DEVICE.test(text))),
     ...await testsOf(services, inquiry.addresses),
@@ -168,6 +163,19 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
       ),
     ],
   };
+}
+
+/** Any mount below a directory, and a foreign one above it. */
+function mountsInTheWay(
+  data: readonly string[],
+  foreign: ReadonlyMap<string, string>,
+  table: readonly Mount[],
+): string[] {
+  return [...new Set([...foreign.keys(), ...table.map(({ path }) => path)])].filter((mount) =>
+    data.some((path) =>
+      isWithin(mount, path) && mount !== path || foreign.has(mount) && isWithin(path, mount)
+    )
+  );
 }
 
 async function sortedLinks(
