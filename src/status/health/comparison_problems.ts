@@ -5,7 +5,7 @@ import { groupsNamed } from "../../config/constraints/instances.ts";
 import { MISSING } from "../../resource/comparison/inventory.ts";
 import { DENIED, type Difference, type Gap, isSoftware, type Side } from "../comparison/types.ts";
 import { compareVersions, upstreamOf } from "../comparison/versions.ts";
-import type { Problem, Remedy } from "../health_types.ts";
+import type { Problem, Remedy, Step } from "../health_types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { confirmed, manual, problem, remedy, run } from "./problem.ts";
 
@@ -19,36 +19,68 @@ const isMissing = ({ value }: Side) => value === MISSING;
 const nodesOf = (sides: readonly Side[]) => [...new Set(sides.map(({ node }) => node))];
 const behind = ({ sides }: Difference) => sides.filter(({ value }) => value !== sides[0]!.value);
 
+/** A difference, and all groups that have found it. */
+type Shared = Difference & { readonly groups: readonly string[] };
+
+const groupsOf = (all: readonly Shared[]) => [...new Set(all.flatMap(({ groups }) => groups))];
+const usersOf = (all: readonly Shared[]) => listed(groupsOf(all));
+const tablesOf = (all: readonly Shared[]) => listed(groupsOf(all).map((it) => `[groups.${it}]`));
+
 /** Returns the problems that the comparison of the nodes has found. */
-export function comparisonProblems({ comparison = [], groups }: StatusDocument): Problem[] {
-  return comparison.flatMap(({ group, differences: all, gaps }) => {
+export function comparisonProblems(document: StatusDocument): Problem[] {
+  const { comparison = [], groups } = document;
+  const shared = sharedDifferences(document);
+  return comparison.flatMap(({ group, gaps }) => {
     const incomplete = [...Map.groupBy(gaps, ({ node }) => node).values()]
       .map((each) => gapProblem(group, each));
-    if (all.length === 0) return incomplete;
-    const instances = groupsNamed(groups, group);
-    // A node on which the service is not installed is already reported as unready.
-    const differences = all.filter((each) =>
-      !behind(each).every((it) => isMissing(it) && instances.some((g) => g.unready?.[it.node]))
-    );
+    const differences = shared.filter(({ groups }) => groups[0] === group);
+    if (differences.length === 0) return incomplete;
+    const isUpdating = shared.some((each) => isSoftware(each) && each.groups.includes(group));
     const software = differences.filter(isSoftware);
     const files = differences.filter(({ kind }) => kind === "file");
     const further = Map.groupBy(files.slice(SINGLE_FILES), ({ sides }) => sides[0]!.node);
     const accounts = differences.filter(isAccount);
     const minor = accounts.filter(({ minor }) => minor);
-    const isShared = (each: Difference) => each.minor && minor.length > SINGLE_ACCOUNTS;
+    const isSummarized = (each: Difference) => each.minor && minor.length > SINGLE_ACCOUNTS;
+    const owner = groupsNamed(groups, group)[0]?.owner;
     return [
-      ...accounts.filter((it) => !isShared(it))
-        .map((it) => accountProblem(group, it, instances[0]?.owner)),
-      ...(minor.some(isShared) ? [ownersProblem(group, minor)] : []),
+      ...accounts.filter((it) => !isSummarized(it)).map((it) => accountProblem(group, it, owner)),
+      ...(minor.some(isSummarized) ? [ownersProblem(group, minor, owner)] : []),
       ...accessProblems(group, differences.filter(({ kind }) => kind === "access")),
       ...(software.length > 0 ? [versionProblem(group, software)] : []),
       ...[...files.slice(0, SINGLE_FILES).map((each) => [each]), ...further.values()]
-        .map((each) => fileProblem(group, each, software.length > 0)),
+        .map((each) => fileProblem(group, each, isUpdating)),
       ...differences.filter(({ directory }) => directory)
-        .map((each) => directoryProblem(group, each, software.length > 0)),
+        .map((each) => directoryProblem(group, each, isUpdating)),
       ...incomplete,
     ];
   });
+}
+
+/**
+ * Lists each difference once, to be reported for its first group. An account is listed for each group,
+ * because its problem also prevents the drill of that group.
+ */
+function sharedDifferences({ comparison = [], groups }: StatusDocument): Shared[] {
+  const found = comparison.flatMap(({ group, differences }) => {
+    // A node on which the service is not installed is already reported as unready.
+    const isUnready = (side: Side) =>
+      isMissing(side) && groupsNamed(groups, group).some(({ unready }) => unready?.[side.node]);
+    return differences.filter((each) => !behind(each).every(isUnready))
+      .map((difference) => ({ group, difference }));
+  });
+  const same = Map.groupBy(found, ({ group, difference }) => {
+    const { kind, name, user, sides } = difference;
+    return JSON.stringify([
+      kind,
+      name,
+      user,
+      nodesOf(sides).sort(),
+      isAccount(difference) && group,
+    ]);
+  });
+  return [...same.values()]
+    .map((all) => ({ ...all[0]!.difference, groups: all.map(({ group }) => group) }));
 }
 
 /** Why a node could not run a group as its active node does, as the end of a sentence, or null. */
@@ -102,25 +134,33 @@ function sideText({ node, value, changed }: Side): string {
   return `${node}: ${value}${changed ? `, changed ${changed.replace(/\.\d+Z$/, "Z")}` : ""}`;
 }
 
-function exclusion(group: string, all: readonly Difference[]): Remedy {
+function exclusion(all: readonly Shared[]): Remedy {
   const { kind, name, sides } = all[0]!;
   const entry = JSON.stringify(name.startsWith("/") ? name : `${kind}:${name}`);
   const entries = all.length > 1 ? `${entry} and the others` : entry;
   return remedy(
     "If the difference is intended, exclude it",
-    manual(sides[0]!.node, `Add ${entries} to compare_except in [groups.${group}]`),
+    manual(sides[0]!.node, `Add ${entries} to compare_except in ${tablesOf(all)}`),
     confirmed(sides[0]!.node, "Apply the change", "bascule apply"),
   );
 }
 
-function accountProblem(group: string, found: Difference, owner?: string | null): Problem {
+/** The command creates missing accounts, but changes no id. */
+function accountCopy(group: string, from: string): Step {
+  const command = shellLine("bascule", "config", "copy", "--group", group);
+  return confirmed(from, `Copy the accounts and files of ${group} to the other nodes`, command);
+}
+
+function accountProblem(group: string, found: Shared, owner?: string | null): Problem {
   const { kind, name, sides } = found;
   const model = sides.find((side) => side.node === owner && !isMissing(side)) ?? sides[0]!;
   const others = sides.filter(({ value }) => value !== model.value);
-  const fix = (side: Side) =>
-    isMissing(side)
-      ? `Create the ${kind} ${name} as it is on ${model.node}`
-      : `Give ${name} ${model.value} with usermod and groupmod, and correct the owner of its local files`;
+  const renumbering =
+    `Give ${name} ${model.value} with usermod and groupmod, and correct the owner of its local files`;
+  const fixes = [
+    ...others.filter((side) => !isMissing(side)).map(({ node }) => manual(node, renumbering)),
+    ...others.some(isMissing) ? [accountCopy(group, model.node)] : [],
+  ];
   return problem("account-differs", "group", group, {
     at: `${kind}:${name}`,
     summary: `The ${kind} ${name}, which ${group} needs, differs between nodes`,
@@ -132,14 +172,17 @@ function accountProblem(group: string, found: Difference, owner?: string | null)
         ? "not start"
         : "not own their replicated files"),
     remedies: [
-      remedy("Make the accounts equal", ...others.map((side) => manual(side.node, fix(side)))),
-      exclusion(group, [found]),
+      remedy("Make the accounts equal", ...fixes),
+      exclusion([found]),
     ],
   });
 }
 
-function ownersProblem(group: string, all: readonly Difference[]): Problem {
-  const nodes = nodesOf(all.flatMap(behind));
+function ownersProblem(group: string, all: readonly Shared[], owner?: string | null): Problem {
+  const sides = all.flatMap(behind);
+  const renumbered = nodesOf(sides.filter((side) => !isMissing(side)));
+  const [model] = all.flatMap(({ sides }) => sides).filter((side) => !isMissing(side))
+    .sort((a, b) => Number(b.node === owner) - Number(a.node === owner));
   return problem("account-differs", "group", group, {
     at: "owners",
     summary: `Several accounts that use the services of ${group} differ between nodes`,
@@ -150,15 +193,16 @@ function ownersProblem(group: string, all: readonly Difference[]): Problem {
     remedies: [
       remedy(
         "Make the accounts equal",
-        ...nodes.map((it) => manual(it, "Create the accounts, with the same ids on all nodes")),
+        ...renumbered.map((it) => manual(it, "Give the accounts the same ids on all nodes")),
+        ...sides.some(isMissing) ? [accountCopy(group, model!.node)] : [],
       ),
-      exclusion(group, all),
+      exclusion(all),
     ],
   });
 }
 
 /** The users that the same paths block share a problem, because it has one cause. */
-function accessProblems(group: string, denials: readonly Difference[]): Problem[] {
+function accessProblems(group: string, denials: readonly Shared[]): Problem[] {
   const byUser = Map.groupBy(denials, ({ user }) => user).values();
   const causes = Map.groupBy(byUser, (all) => JSON.stringify(all.map((it) => [it.name, it.sides])));
   return [...causes.values()].map((same) =>
@@ -167,7 +211,7 @@ function accessProblems(group: string, denials: readonly Difference[]): Problem[
 }
 
 /** The differences have the same user, which is the first of `users`. */
-function accessProblem(group: string, all: readonly Difference[], users: string): Problem {
+function accessProblem(group: string, all: readonly Shared[], users: string): Problem {
   const { name, user = "", file = name, sides } = all[0]!;
   const [model, closed] = [sides[0]!.node, nodesOf(behind(all[0]!))];
   const inspect = (node: string) =>
@@ -180,7 +224,7 @@ function accessProblem(group: string, all: readonly Difference[], users: string)
     at: `user:${user}`,
     summary: `The user ${user} can read ${file} on ${model}, but not on ${listed(closed)}`,
     details: all.map((each) => `${each.name} blocks ${users} on ${listed(nodesOf(behind(each)))}`),
-    consequence: `On ${listed(closed)}, ${group} may behave differently or fail to start`,
+    consequence: `On ${listed(closed)}, ${usersOf(all)} may behave differently or fail to start`,
     remedies: [
       remedy(
         "Make the permissions equal",
@@ -190,28 +234,31 @@ function accessProblem(group: string, all: readonly Difference[], users: string)
           `Give ${name} the same owner, mode and ACL on all nodes, and ${user} the same groups`,
         ),
       ),
-      exclusion(group, all),
+      exclusion(all),
     ],
   });
 }
 
-function versionProblem(group: string, all: readonly Difference[]): Problem {
+function versionProblem(group: string, all: readonly Shared[]): Problem {
   const older = nodesOf(all.flatMap(behind));
   const isAbsent = all.some(({ kind, sides }) => kind === "program" && sides.some(isMissing));
   return problem("version-differs", "group", group, {
     summary: `Software of group ${group} is ${isAbsent ? "missing" : "older"} on ${listed(older)}`,
     details: all.map(({ name, sides }) => `${name} (${sides.map(sideText).join("; ")})`),
     consequence: "An older version may refuse the data or the configuration of a newer one",
-    ...(isAbsent && { severity: "warning" as const, consequence: `${group} needs it to start` }),
+    ...(isAbsent && {
+      severity: "warning" as const,
+      consequence: `${usersOf(all)} ${groupsOf(all).length > 1 ? "need" : "needs"} it to start`,
+    }),
     remedies: [
       remedy("Complete the update", ...older.map((it) => manual(it, "Install the same versions"))),
-      exclusion(group, all),
+      exclusion(all),
     ],
   });
 }
 
 /** The files have the same newest node. A new version of a package may explain their difference. */
-function fileProblem(group: string, files: readonly Difference[], isUpdating: boolean): Problem {
+function fileProblem(group: string, files: readonly Shared[], isUpdating: boolean): Problem {
   const { name, sides } = files[0]!;
   const [newest, others] = [sides[0]!, files.flatMap(behind)];
   const [paths, isOne] = [files.map(({ name }) => name), files.length === 1];
@@ -235,20 +282,20 @@ function fileProblem(group: string, files: readonly Difference[], isUpdating: bo
     at: isOne ? name : newest.node,
     summary: `${isOne ? `${name} is` : `${count(files.length, "further file")} are`} ${state}`,
     details: isOne ? sides.map(sideText) : paths,
-    consequence: `After a failover, ${group} may behave differently or fail to start`,
+    consequence: `After a failover, ${usersOf(files)} may behave differently or fail to start`,
     remedies: [
       copy(newest.node, nodesOf(others)),
       ...(older ? [copy(older.node, reverse!, confirmed)] : []),
       ...(others.every(isMissing)
         ? [remedy("If a file is obsolete, delete it", manual(newest.node, "Delete the file"))]
         : []),
-      exclusion(group, files),
+      exclusion(files),
     ],
   });
 }
 
 /** One digest cannot tell an update of a program from the data that it writes beside its code. */
-function directoryProblem(group: string, found: Difference, isUpdating: boolean): Problem {
+function directoryProblem(group: string, found: Shared, isUpdating: boolean): Problem {
   const { name, sides } = found;
   const { node } = sides[0]!;
   const find = shellLine("find", name, "-xdev", "-type", "f", "-printf", "%T+ %p\\n");
@@ -259,7 +306,9 @@ function directoryProblem(group: string, found: Difference, isUpdating: boolean)
     at: name,
     summary: `The files in ${name} differ between ${node} and ${listed(others)}`,
     details: sides.map(sideText),
-    consequence: `After a failover, ${group} lacks the changes, including data that it wrote there`,
+    consequence: `After a failover, ${
+      usersOf([found])
+    } would lack the changes, including data written there`,
     remedies: [
       remedy(
         "If the service writes data there, replicate them",
@@ -272,7 +321,7 @@ function directoryProblem(group: string, found: Difference, isUpdating: boolean)
       ),
       remedy(
         "If each node may have its own files, exclude them",
-        manual(node, `Add their paths to compare_except in [groups.${group}]`),
+        manual(node, `Add their paths to compare_except in ${tablesOf([found])}`),
         apply,
       ),
     ],

@@ -43,6 +43,32 @@ Deno.test("a differing file names the newer node and the command, but no digest"
   assert.doesNotMatch(JSON.stringify(after(5, document)), /c0ffee|decade/);
 });
 
+Deno.test("a difference is one problem, and casts doubt only on the groups that have found it", () => {
+  // Breaks when one renewed certificate sends a message for each group that uses it.
+  const document = compared([file("a")], [file("b", 5000)]);
+  const found = document.comparison![0]!;
+  const comparison = [found, { ...found, group: "mail" }, {
+    ...found,
+    group: "dns",
+    differences: [],
+  }];
+  const groups = comparison.map(({ group }) => ({ ...HEALTHY.groups[0]!, name: group }));
+  const { problems, failover } = healthOf({ ...document, groups, comparison });
+  assert.equal(problems.length, 1);
+  assert.match(problems[0]!.consequence, /web and mail may behave differently/);
+  assert.match(JSON.stringify(problems[0]!.remedies), /in \[groups.web\] and \[groups.mail\]/);
+  assert.deepEqual(failover.map(({ doubt }) => doubt !== undefined), [true, true, false]);
+});
+
+Deno.test("a missing account is reported for each group, with the command that creates it", () => {
+  // Breaks when the drill of the second group begins, because only the first has a problem.
+  const document = compared([item("user", "UID 1, GID 1")], [item("user", "missing")]);
+  const comparison = ["web", "mail"].map((group) => ({ ...document.comparison![0]!, group }));
+  const { problems } = healthOf({ ...document, comparison });
+  assert.deepEqual(problems.map(({ subject }) => subject.name).sort(), ["mail", "web"]);
+  assert.equal(commands(document)[0], "node1: bascule config copy --group web");
+});
+
 Deno.test("times, architectures and paths that one node has not searched are no differences", () => {
   const one = [file("a"), file("b", 0, "/etc/b"), item("program", "x86_64 a")];
   assert.equal(ids(compared(one, [file("a", 9), item("program", "aarch64 b")])), "OK");
