@@ -79,6 +79,6 @@ export function createdRoots(
  * The AppArmor profile to which a file adds rules, or else the path itself. Older packages create that
  * file, but newer ones only include it if it exists.
  */
-function amendedProfile(path: string): string {
+export function amendedProfile(path: string): string {
   return path.replace(/^\/etc\/apparmor\.d\/local\//, "/etc/apparmor.d/");
 }

@@ -23,6 +23,8 @@ export interface PackageDatabase extends PackageManager {
   ownersOf(paths: readonly string[]): Promise<Map<string, string>>;
   /** Those of these regular files that have the content that their package has delivered. */
   unchanged(paths: readonly string[]): Promise<string[]>;
+  /** The text of the scripts that run after a package has been unpacked. */
+  scriptsOf(name: string): Promise<string>;
 }
 
 /** Null if the machine has neither dpkg nor rpm. */
@@ -63,6 +65,9 @@ function dpkgDatabase(manager: PackageManager, query: Query): PackageDatabase {
       const owned = paths.filter((path) => owners.has(short(path)));
       return new Map(owned.map((path) => [path, owners.get(short(path))!]));
     },
+    // dpkg-query fails if the package has no script.
+    scriptsOf: (name) =>
+      query("dpkg-query", "--control-show", name, "postinst").then((it) => it.join("\n"), () => ""),
     async unchanged(paths) {
       const conffiles = (await query("dpkg-query", "-W", "-f", "${Conffiles}\\n"))
         .map((line) => line.replace(/^ ?(\/.*) ([0-9a-f]{32})( \S+)*$/, "$2 $1"));
@@ -103,6 +108,7 @@ function rpmDatabase(manager: PackageManager, query: Query): PackageDatabase {
       );
     },
     unchanged: async (paths) => matching(paths, await files("FILEDIGESTS", paths)),
+    scriptsOf: async (name) => (await query("rpm", "-q", "--scripts", name)).join("\n"),
   };
 }
 

@@ -13,6 +13,7 @@ import { exists } from "../../../remote/service_files.ts";
 import type { Blueprint, PreparationFacts, WantedPackage } from "../../blueprint.ts";
 import { runProgram, syncFileSystem } from "../programs.ts";
 import { inspectServices } from "../services.ts";
+import { usersOfPaths } from "./attribution.ts";
 import { createdRoots, entriesBelow } from "./created.ts";
 import {
   findInstaller,
@@ -221,9 +222,14 @@ async function createdPaths(
   const installed = new Set((await database.installed()).map(({ name }) => name));
   const isInstalled = installedFileTest(config);
   const created = { ...recallProgress(config).created };
-  for (const { group, machine } of blueprints) {
-    const roots = createdRoots(before, after, machine, installed);
-    const own = roots.filter((path) => after.get(path) !== false || isInstalled(path));
+  const rootsOf = ({ machine }: Blueprint) =>
+    createdRoots(before, after, machine, installed)
+      .filter((path) => after.get(path) !== false || isInstalled(path));
+  const roots = new Map(blueprints.map((each) => [each.group, rootsOf(each)]));
+  const all = [...new Set([...roots.values()].flat())];
+  const users = await usersOfPaths(all, [...after.keys()], blueprints, database);
+  for (const [group, paths] of roots) {
+    const own = paths.filter((path) => users.get(path)!.includes(group));
     created[group] = [...new Set([...created[group] ?? [], ...own])];
   }
   return created;
