@@ -113,6 +113,8 @@ export interface Blueprint extends WantedAccounts {
   readonly programs: readonly string[];
   readonly architecture: string;
   readonly obstacles: readonly string[];
+  /** The obstacles that are only reported, because the run restores the redundancy of a group. */
+  readonly omissions?: readonly string[];
   readonly machine: OriginMachine;
   /** Present after an installation on the node that receives this blueprint. */
   readonly addition?: Addition;

@@ -35,6 +35,8 @@ type Identity = Omit<Greeting, "action" | "origin">;
 
 /** Its errors do not include the name of the node. */
 export class Connection {
+  /** The node's reply to the greeting. */
+  level = 0;
   readonly #channel: Channel<Request, Reply>;
   #pings: ReturnType<typeof setInterval> | undefined;
 
@@ -51,11 +53,20 @@ export class Connection {
     return new Connection(child).#greet(identity, "local");
   }
 
-  /** Logs in to a node. With `uploads`, a node without bascule runs a copy of this program. */
-  static async remote(login: Identity, ssh: SshOptions, uploads: boolean): Promise<Connection> {
-    const { name, addresses, bound = [] } = login;
+  /**
+   * Logs in to a node. With `uploads`, a node without bascule runs a copy of this program.
+   *
+   * @param otherFix ends the message about a failed login
+   */
+  static async remote(
+    login: Identity,
+    ssh: SshOptions,
+    uploads: boolean,
+    otherFix = `. If ${login.name} is down, add --without ${login.name}`,
+  ): Promise<Connection> {
+    const { addresses, bound = [] } = login;
     const identity = { ...login, addresses: await resolved([...addresses, ...bound]) };
-    return await logIn(login, `. If ${name} is down, add --without ${name}`, async (host) => {
+    return await logIn(login, otherFix, async (host) => {
       if (login.upgrades) return await this.#upload(host, identity, ssh);
       try {
         const child = startSession(host, RUN_INSTALLED, [], ssh);
@@ -98,7 +109,7 @@ export class Connection {
     try {
       // The session speaks first, so that no request is mistaken for a part of the upload.
       await this.#channel.receive();
-      await this.ask({ action: "greet", ...identity, origin });
+      this.level = Number(await this.ask({ action: "greet", ...identity, origin })) || 0;
     } catch (error) {
       await this.close();
       throw error;

@@ -3,6 +3,7 @@ import type { AgentCommand } from "../../api/commands.ts";
 import type { PathsConfig } from "../../config/types.ts";
 import type { FileTransfer } from "../remote/messages.ts";
 import type { AdditionRequest, Blueprint } from "./blueprint.ts";
+import type { Drift } from "./drift.ts";
 import type { Login, Pending, Socket } from "./facts.ts";
 import type { HostWork } from "./steps.ts";
 import type { NamedFile } from "../../resource/host/named_files.ts";
@@ -12,8 +13,11 @@ import type { HostPort } from "../../base/ip.ts";
 
 /** The prefix of every message, which includes the version of this protocol. */
 export const MARK = "bascule-apply-1 ";
-/** The reply to the greeting. A sender of version 0.6.0 refuses drafts and revisions without it. */
-export const SESSION_LEVEL = 2;
+/**
+ * The reply to the greeting. A sender of version 0.6.0 refuses drafts and revisions below level 2.
+ * Level 3 has added the copy of a group.
+ */
+export const SESSION_LEVEL = 3;
 /** The path at which the executable is installed on a node that has none. */
 export const PROGRAM = "/usr/local/bin/bascule";
 
@@ -76,6 +80,13 @@ export type Request =
   }
   | { readonly action: "describe-services"; readonly group: string }
   | { readonly action: "describe-addition" } & AdditionRequest
+  /** The reply is the node's drift. With `approved`, the node removes it, unless it has changed. */
+  | {
+    readonly action: "copy-group";
+    readonly text: string;
+    readonly blueprint: Blueprint;
+    readonly approved?: Drift;
+  }
   | {
     readonly action: "survey";
     readonly hash: string;

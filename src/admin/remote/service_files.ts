@@ -26,6 +26,8 @@ import {
 
 /** The sender waits 60 s for a reply. */
 const RELOAD_TIMEOUT_MS = 45_000;
+/** The end of the line about a file that the copy has not touched. */
+export const ALREADY_SAME = " is already the same";
 
 /** A file or a link, with the ids of this machine. */
 interface Local extends Pick<ServiceFile, "base64" | "link" | "mode" | "modified"> {
@@ -69,7 +71,7 @@ export class ServiceFiles {
   async replace(): Promise<string[]> {
     const lines = this.#staged.map((path) => {
       if (!exists(path) || this.#displaced.has(path)) return `created ${path}`;
-      return `replaced ${path}, and kept the previous file as ${this.#keep(path)}`;
+      return `replaced ${path}, and kept the previous file as ${this.keep(path)}`;
     });
     for (const folder of this.#newFolders.splice(0)) syncFolderOf(folder);
     for (const path of this.#staged) {
@@ -82,12 +84,12 @@ export class ServiceFiles {
       if (outcome !== "succeeded") lines.push('"systemctl daemon-reload" failed. Run it again');
     }
     lines.push(...this.loaded = await loadProfiles(this.#staged));
-    return [...lines, ...this.#unchanged.map((path) => `${path} is already the same`)];
+    return [...lines, ...this.#unchanged.map((path) => path + ALREADY_SAME)];
   }
 
   /** Moves a file or a link to the previous files of this copy, which must have been staged. */
   setAside(path: string): void {
-    this.#keep(path);
+    this.keep(path);
     Deno.removeSync(path);
     syncFolderOf(path);
   }
@@ -98,7 +100,8 @@ export class ServiceFiles {
     for (const folder of this.#newFolders.splice(0)) Deno.removeSync(folder);
   }
 
-  #keep(path: string): string {
+  /** Adds a file to the previous files of this copy, which must have been staged. Returns its new path. */
+  keep(path: string): string {
     const kept = join(this.#keptIn, path);
     Deno.mkdirSync(dirname(kept), { recursive: true, mode: 0o700 });
     write(kept, read(path)!);

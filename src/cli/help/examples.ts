@@ -30,6 +30,7 @@ export const EXAMPLES: readonly string[] = [
   "config rotate-key",
   "config push --copy --dry-run",
   "config copy /etc/nginx/nginx.conf --to node2",
+  "config copy --group web",
   "config history",
   "config show > draft.toml",
   "config diff 3 4",

@@ -158,3 +158,64 @@ long(siteTest)("a script that needs a running systemd cannot start the service",
     "0\nactive\n",
   );
 }, { programs: PROGRAMS });
+
+const COPY = "bascule config copy --group post";
+/** Answers the question on a terminal. */
+const answering = (word: string) => `echo ${word} | script -qec '${COPY} --yes' /dev/null`;
+
+long(siteTest)("the copy of a group makes later files and accounts equal", async (admin) => {
+  // Breaks when a script undoes a newer change, an account is deleted, or a previous file is lost.
+  for (const host of ["node1", "node2"]) await admin.sh(host, REPOSITORY);
+  await admin.sh("node1", ORIGIN);
+  await admin.sh("node2", SOURCES);
+  await admin.apply("applied");
+  assert.match(await admin.sh("node1", COPY), /Nothing needs to be copied to node2/);
+
+  await admin.sh("node2", "useradd -u 5000 carol; chage -d 100 alice");
+  await admin.sh(
+    "node1",
+    `useradd -u 4322 -G readers -p '$6$bob' bob; usermod -p '$6$changed' alice
+    install -o bob /dev/null /etc/post/bob.conf; echo eth1 >/etc/default/postd; chmod 600 /etc/post/secret`,
+  );
+  const unconfirmed = await admin.site.run("node1", COPY);
+  assert.match(
+    unconfirmed.stdout,
+    /create the user bob[^]*create \/etc\/post\/bob.conf[^]*replace the password of alice\n/,
+  );
+  assert.equal(unconfirmed.code, 2, unconfirmed.stderr);
+  await admin.sh("node2", "! id bob");
+  await admin.sh("node1", `${COPY} --yes`);
+  const state = `${STATE}; id bob; grep ^bob /etc/shadow | cut -d: -f2`;
+  assert.equal(await admin.sh("node2", state), await admin.sh("node1", state));
+  await admin.sh(
+    "node2",
+    `id carol; cd /etc/bascule/replaced; grep eth0 */etc/default/postd; grep 'alice:.6.hash' */etc/shadow`,
+  );
+
+  await admin.sh(
+    "node1",
+    "echo 1 >>/etc/post/main.conf; touch -d '1 hour ago' /etc/post/main.conf",
+  );
+  await admin.sh("node2", "echo 2 | tee -a /etc/post/main.conf /etc/post/later.conf");
+  const before = await admin.sh("node2", state);
+  const unattended = await admin.site.run("node1", `${COPY} --yes`);
+  assert.match(unattended.stdout, /main.conf, which is NEWER[^]*set aside \/etc\/post\/later.conf/);
+  assert.match(unattended.stderr, /could undo later changes on node2/);
+  await admin.sh("node1", `! { ${answering("no")}; }`);
+  assert.equal(await admin.sh("node2", state), before);
+  await admin.sh("node1", answering("yes"));
+  assert.equal(await admin.sh("node2", state), await admin.sh("node1", state));
+  await admin.sh("node2", "grep 2 /etc/bascule/replaced/*/etc/post/later.conf");
+
+  await admin.sh(
+    "node1",
+    "useradd -u 5000 dave; mkdir -p /etc/tls/live; echo 1 >/etc/tls/live/key",
+  );
+  assert.match((await admin.site.run("node1", `${COPY} --yes`)).stderr, /5000 belongs to carol/);
+  await admin.sh("node1", "bascule config copy /etc/tls");
+  assert.equal(
+    await admin.sh("node1", "bascule config copy /etc/tls"),
+    "node2: 1 file needed no change\n",
+  );
+  assert.equal(await admin.sh("node2", "cat /etc/tls/live/key"), "1\n");
+}, { programs: PROGRAMS });

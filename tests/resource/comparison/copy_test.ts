@@ -1,7 +1,7 @@
 /** Tests both ends of `bascule config copy` in one directory, which changes between them. */
 import assert from "node:assert/strict";
 import { readAttributes } from "../../../src/admin/remote/service_attributes.ts";
-import { packServiceFiles } from "../../../src/admin/remote/service_copy.ts";
+import { expandFolders, packServiceFiles } from "../../../src/admin/remote/service_copy.ts";
 import { ServiceFiles } from "../../../src/admin/remote/service_files.ts";
 import { sh } from "../../shell.ts";
 import { configWith, folderWith, setAcl } from "./folder.ts";
@@ -49,6 +49,35 @@ Deno.test("files that must not be copied are refused", async () => {
   for (const own of [`${config.paths.state}/voter.log`, config.volumes[0]!.replicas[0]!.disk]) {
     await assert.rejects(packServiceFiles(config, [own]), /would damage/);
   }
+});
+
+Deno.test("a directory is copied with its links, and without what must stay", async () => {
+  // Breaks when a renewed certificate's link or key is missing, or a file of one machine is copied.
+  using folder = await folderWith(`mkdir -p tls/live tls/empty tls/mnt far; mkdir -m 700 tls/archive
+    echo 2 >tls/archive/key2; ln -s ../archive/key2 tls/live/key; ln -s ../far tls/far; ln -s tls alias
+    touch tls/id tls/conf.bak tls/mnt/data far/unrelated; mkfifo tls/pipe`);
+  const { path } = folder;
+  const config = configWith(`compare_except = ["${path}/alias/id"]`, `"mount:${path}/tls/mnt"`);
+  const notes: string[] = [];
+  const expand = (name: string) => expandFolders(config, [name], (line) => notes.push(line));
+  assert.deepEqual(await expand(`${path}/alias`), { paths: [`${path}/alias`], folders: [] });
+  const { paths, folders } = await expand(`${path}/alias/`);
+  assert.deepEqual(notes.map((it) => /tls\/(\S+)/.exec(it)![1]).sort(), [
+    "conf.bak",
+    "id",
+    "mnt",
+    "pipe",
+  ]);
+  const files = await packServiceFiles(config, paths, { folders });
+  await sh(path, "rm -r *; mkdir tls; touch tls/own");
+  const receiver = new ServiceFiles();
+  await receiver.stage({ files, mounts: [], configFile: `${path}/bascule.toml` });
+  await receiver.replace();
+  const shown = await sh(path, "ls -A . tls; cat tls/live/key; stat -c %a tls/archive");
+  assert.equal(shown.replaceAll(/\s+/g, " "), ".: tls tls: archive empty far live own 2 700 ");
+  for (const common of ["/", "/etc", "/usr"]) await assert.rejects(expand(common), /whole machine/);
+  await sh(path, "truncate -s 65M tls/large");
+  await assert.rejects(expand(`${path}/tls`), /more than 5000 files or 64 MiB/);
 });
 
 /** Packs files, lets `prepare` turn the directory into that of the other node, and copies them. */

@@ -3,6 +3,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { CommandError } from "../../../../base/exit.ts";
 import { count, listed } from "../../../../base/format.ts";
 import { isWithin, mountTable } from "../../../../os/disk/mount_table.ts";
+import { copiedPaths } from "../../../../resource/comparison/copied.ts";
 import { isLocalFile, matcherOf } from "../../../../resource/comparison/exclusions.ts";
 import { FileView } from "../../../../resource/comparison/file_view.ts";
 import { FileCollection } from "../../../../resource/comparison/files.ts";
@@ -40,7 +41,9 @@ function displacedFolders(files: readonly ServiceFile[]): string[] {
 }
 
 /** Why such directories, and those of programs, cannot make way for the origin's. */
-export async function displacementObstacles({ files, trees }: FileFacts): Promise<string[]> {
+export async function displacementObstacles(
+  { files, trees }: Pick<FileFacts, "files" | "trees">,
+): Promise<string[]> {
   const mounts = (await mountTable()).map(({ path }) => path);
   const replaced = trees.map(({ path }) => path).filter(exists);
   return [...displacedFolders(files), ...replaced].flatMap((path) => {
@@ -80,7 +83,7 @@ export async function inspectFiles(site: Site): Promise<FileFacts> {
     ...widened.filter((path) => !isInstalled(path)),
   ];
   // A machine keeps a file such as /etc/mailname, but a compiled table must follow its source.
-  const compared = config.groups.flatMap(({ compare = [] }) => compare);
+  const compared = config.groups.flatMap(({ compare = [] }) => compare).concat(copiedPaths(config));
   const kept = changed.filter((path) => isLocalFile(path, compared));
   const trees = await differingTrees(config, blueprints);
   const own = trees.filter(({ isOwn }) => isOwn).map(({ path }) => path);
@@ -145,19 +148,34 @@ export async function copyFiles(
   say: (line: string) => void,
 ): Promise<void> {
   const { config } = site;
-  const { files, trees, differing, surplus, changedLocally } = await inspectFiles(site);
-  const unasked = changedLocally.filter((path) => !overwrites.includes(path));
+  const facts = await inspectFiles(site);
+  const unasked = facts.changedLocally.filter((path) => !overwrites.includes(path));
   if (unasked.length > 0) {
     throw new CommandError(`${abridged(unasked)} changed after the plan was made`);
   }
-  // The folder for the previous files is private, and its parent must not inherit that.
-  Deno.mkdirSync(dirname(config.file), { recursive: true });
-  const replaced = differing.filter(exists).length;
-  const displaced = displacedFolders(files);
-  for (const tree of trees) {
+  for (const tree of facts.trees) {
     const aside = await installTree(config, tree);
     say(`copied ${tree.path}${aside ? `, and moved the previous directory to ${aside}` : ""}`);
   }
+  await replaceFiles(site, facts, say);
+  for (const blueprint of site.blueprints) await alignFolders(blueprint);
+}
+
+/**
+ * Writes the differing files, and sets the surplus ones aside.
+ *
+ * @param saved further files that are kept with the previous ones, because they are about to change
+ */
+export async function replaceFiles(
+  { config }: Site,
+  { files, differing, surplus }: Pick<FileFacts, "files" | "differing" | "surplus">,
+  say: (line: string) => void,
+  saved: readonly string[] = [],
+): Promise<void> {
+  // The folder for the previous files is private, and its parent must not inherit that.
+  Deno.mkdirSync(dirname(config.file), { recursive: true });
+  const replaced = differing.filter(exists).length;
+  const displaced = displacedFolders(files).filter((path) => differing.includes(path));
   const copy = new ServiceFiles(shelterOf);
   try {
     await copy.stage({
@@ -169,10 +187,10 @@ export async function copyFiles(
     });
     await copy.replace();
     for (const path of surplus) copy.setAside(path);
+    for (const path of saved) copy.keep(path);
   } finally {
     copy.close();
   }
-  for (const blueprint of site.blueprints) await alignFolders(blueprint);
   // A generator may read the configuration, as that of Postfix does.
   if (hasSystemd()) await runProgram("systemctl", "daemon-reload");
   say(`created ${count(differing.length - replaced, "file")}, and replaced ${replaced}`);

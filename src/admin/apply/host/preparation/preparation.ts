@@ -1,4 +1,4 @@
-/** The part of a session that prepares its node for the services of new groups. */
+/** The part of a session that prepares its node for the services of other nodes. */
 import { shellLine } from "../../../../base/quote.ts";
 import { statePath } from "../../../../base/state_entries.ts";
 import { readStateStrictly } from "../../../../os/disk/read_state.ts";
@@ -13,8 +13,10 @@ import {
 import { isLocalFile } from "../../../../resource/comparison/exclusions.ts";
 import { type Query, queryWith } from "../../../../resource/comparison/packages.ts";
 import { mountsOf } from "../../../../resource/comparison/subjects.ts";
+import { writtenName } from "../../../../config/constraints/instances.ts";
 import type { Config } from "../../../../config/types.ts";
 import type {
+  AccountAdditions,
   Blueprint,
   PreparationFacts,
   PreparationWork,
@@ -115,7 +117,7 @@ export async function inspectPreparation(
     ),
   ];
   return {
-    groups: blueprints.map(({ group }) => group),
+    groups: blueprints.map(({ group }) => writtenName(group)),
     origins: [...new Set(blueprints.map(({ origin }) => origin))],
     ...{ ...accounts, differing, surplus, changedLocally, trees, restarts, packages },
     expected: remainders.flatMap(({ expected }) => expected),
@@ -123,6 +125,7 @@ export async function inspectPreparation(
     notes: [
       ...accounts.notes.map((text) => `${node}: ${text}`),
       ...notes,
+      ...blueprints.flatMap(({ omissions = [] }) => omissions),
       ...remainders.flatMap(remainderNotes),
     ],
     obstacles: [
@@ -148,7 +151,7 @@ async function inspectRemainders(site: Site, { files, kept }: FileFacts): Promis
     .concat(OF_BASCULE, config.groups.flatMap(({ compareExcept = [] }) => compareExcept));
   return [...Map.groupBy(blueprints, ({ origin }) => origin)].map(([origin, all]) => ({
     ...remainderOf(all[0]!.machine, own, handled),
-    ...{ origin, node: site.node, groups: all.map(({ group }) => group) },
+    ...{ origin, node: site.node, groups: all.map(({ group }) => writtenName(group)) },
     isInstalling: own.missing.length > 0,
   }));
 }
@@ -189,6 +192,17 @@ export function recordCopied(config: Config, group: string, copied: Copied): voi
   remember(config, "copied", record);
 }
 
+/** The record lets the next run give the new users their passwords and groups after an interruption. */
+export async function addAccounts(
+  { config, blueprints }: Site,
+  additions: AccountAdditions,
+): Promise<void> {
+  const { newUsers = [] } = recallProgress(config);
+  recordProgress(config, { newUsers: [...newUsers, ...additions.users.map(({ name }) => name)] });
+  await createAccounts(additions, accountsOf(blueprints));
+  recordProgress(config, { newUsers: undefined });
+}
+
 /** Carries out a step. */
 export async function prepareNode(
   work: PreparationWork,
@@ -204,12 +218,8 @@ export async function prepareNode(
         recordProgress(config, { stopped: work.restarts });
         await renumberAccounts(work.renumberings, work.restarts, mountsOf(config));
         return recordProgress(config, { stopped: undefined });
-      case "create-accounts": {
-        const { newUsers = [] } = recallProgress(config);
-        recordProgress(config, { newUsers: [...newUsers, ...work.users.map(({ name }) => name)] });
-        await createAccounts(work, accountsOf(blueprints));
-        return recordProgress(config, { newUsers: undefined });
-      }
+      case "create-accounts":
+        return await addAccounts(site, work);
       case "install-packages":
         return await installPackages(site, work.packages, say);
       case "copy-service-files":

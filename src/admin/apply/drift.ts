@@ -1,0 +1,75 @@
+/** How a node differs from another one in a group's files and accounts, and the text that shows it. */
+import { listed } from "../../base/format.ts";
+import type { AccountAdditions, WantedUser } from "./blueprint.ts";
+import { describePreparation } from "./preparation_text.ts";
+
+/** A file, or the password of a user, that the copy changes. */
+export interface Change {
+  readonly action: "create" | "replace" | "set-access" | "set-aside" | "set-password";
+  readonly name: string;
+  /** The receiver may have the later version, so only a person may decide. */
+  readonly mayBeNewer: boolean;
+}
+
+/** What the copy of a group would do on one node. */
+export interface Drift {
+  readonly additions: AccountAdditions;
+  readonly changes: readonly Change[];
+  /** The differences that the copy leaves. */
+  readonly notes: readonly string[];
+  readonly obstacles: readonly string[];
+}
+
+/** Whether there is an account, a membership or a first password to add. */
+export function hasAdditions({ additions }: Drift): boolean {
+  return Object.values(additions).flat().length > 0;
+}
+
+/**
+ * Compares the passwords of existing users. shadow(5) records only the day of a change, and none for a
+ * lock. An account without a password may be meant for SSH keys only, and gets none.
+ *
+ * @param shadow the rows of the receiver's /etc/shadow
+ */
+export function passwordChanges(
+  users: readonly WantedUser[],
+  shadow: readonly (readonly string[])[],
+): Change[] {
+  return users.flatMap(({ name, password, passwordDay = 0 }) => {
+    const [, own = "", day] = shadow.find(([user]) => user === name) ?? [];
+    if (password === undefined || own === password || !own.includes("$")) return [];
+    const isOlder = Number(day) > 0 && Number(day) < passwordDay;
+    return { action: "set-password", name, mayBeNewer: !isOlder || own.startsWith("!") };
+  });
+}
+
+/** One line for each thing that the copy does on a node. */
+export function driftLines(drift: Drift, origin: string): string[] {
+  const accounts = hasAdditions(drift)
+    ? [describePreparation({ action: "create-accounts", ...drift.additions })]
+    : [];
+  return [...accounts, ...drift.changes.map((each) => describeChange(each, origin))];
+}
+
+function describeChange({ action, name, mayBeNewer }: Change, origin: string): string {
+  switch (action) {
+    case "create":
+      return `create ${name}`;
+    case "replace":
+      return `replace ${name}${mayBeNewer ? `, which is NEWER than on ${origin}` : ""}`;
+    case "set-access":
+      return `change the owner, mode or ACL of ${name}`;
+    case "set-aside":
+      return `set aside ${name}, which ${origin} does not have`;
+    case "set-password":
+      return `replace the password of ${name}` +
+        (mayBeNewer ? `, which may be NEWER than on ${origin}` : "");
+  }
+}
+
+/** Why the copy needs a terminal, given the nodes that may have later changes. */
+export function newerRefusal(nodes: readonly string[], origin: string): string {
+  return `nothing was changed, because the copy could undo later changes on ${listed(nodes)}. If ` +
+    `${origin} is correct, run this command on a terminal, and confirm. Otherwise copy those files ` +
+    `to ${origin} first`;
+}
