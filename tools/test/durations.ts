@@ -298,6 +298,7 @@ export const LONG_SECONDS: Readonly<Record<string, number>> = {
   "tests/services/installers_test.ts": 280,
   "tests/services/manual_test.ts": 1200,
   "tests/services/packaged_test.ts": 3000,
+  "tests/services/replacement_test.ts": 420,
   "tests/sim/first_seeds_test.ts": 350,
   "tests/sim/shared_failure_points_test.ts": 300,
   "tests/sim/themes_test.ts": 110,

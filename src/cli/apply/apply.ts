@@ -104,11 +104,11 @@ export const applyCommand = defineCommand(
     ),
     overwrite: option("--overwrite", {
       description:
-        message`Continue despite a conflict with a newer revision, an unapplied edit, or a file of a new group's service that was changed on another node.`,
+        message`Continue despite a conflict with a newer revision, an unapplied edit, or a node's own version of a file that a new group or a new machine is to get.`,
     }),
     renumber: option("--renumber", {
       description:
-        message`Change the IDs of the accounts that collide with those on the origin of a new group, and the owners of their files. The origin is not changed.`,
+        message`Change the IDs of the accounts that collide with those of a copied service, and the owners of their files. Only the node that receives the service is changed.`,
     }),
     upgrade: option("--upgrade", {
       description:

@@ -22,8 +22,9 @@ import {
   ownershipObstacles,
   planAccounts,
 } from "../../../src/admin/apply/plan/accounts.ts";
+import { arrivingGroups } from "../../../src/admin/apply/plan/models.ts";
 import { makePlan } from "../../../src/admin/apply/plan/plan.ts";
-import { arrivingGroups, needsPermission } from "../../../src/admin/apply/plan/preparation.ts";
+import { needsPermission } from "../../../src/admin/apply/plan/preparation.ts";
 import type { Choices } from "../../../src/admin/apply/plan/situation.ts";
 import { pause } from "../../../src/os/process/timers.ts";
 import { configOf } from "../../config/sample.ts";

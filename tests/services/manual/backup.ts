@@ -29,7 +29,7 @@ const NEWEST_BACKUP =
 const SAME_KEYS = "All machines have the same key, which vault accepts already.";
 
 /** Creates the service's account with the IDs in a copy of `/etc/passwd`. */
-export async function createAccount(cluster: Cluster, host: Name): Promise<void> {
+async function createAccount(cluster: Cluster, host: Name): Promise<void> {
   const [, , uid, gid] = (await cluster.on("vault", `grep ^redis: ${KEPT}/passwd`)).split(":");
   await cluster.on(
     host,

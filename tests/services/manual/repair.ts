@@ -1,13 +1,11 @@
 /** The procedures of docs/repair. */
 import type { Change } from "../../guides/runner.ts";
 import { GROUP, type Name } from "../machines.ts";
-import { createAccount } from "./backup.ts";
 import {
   type Cluster,
   type Condition,
   DATA,
   DATA_NODES,
-  INSTALL_SERVICE,
   isInSync,
   REPORT,
   reports,
@@ -44,8 +42,6 @@ export const REPLACE_NODE: Play = {
   roles: { "the new machine": "node2" },
   steps: {
     "install the same distribution": { byHand: ({ machines }, host) => machines.install(host) },
-    "create the users": { byHand: createAccount },
-    "install your services": { byHand: INSTALL_SERVICE },
     "backing disk": { needless: "The disk is a file." },
     // The entry that the step removes is the only one, and applies to all machines.
     "old SSH host key": { byHand: "echo StrictHostKeyChecking accept-new >>/root/.ssh/config" },

@@ -1,5 +1,6 @@
 /** Collects the facts about the local node. */
 import { askAgent, askStatus, SOCKET } from "../../../api/client.ts";
+import { groupsNamed } from "../../../config/constraints/instances.ts";
 import { readText } from "../../../config/file.ts";
 import type { Config } from "../../../config/types.ts";
 import type { ConfigStatus, StatusDocument } from "../../../status/types.ts";
@@ -79,7 +80,8 @@ export async function surveyHost(
   const preparation = blueprints.length > 0
     ? await inspectPreparation(config, node, blueprints)
     : undefined;
-  const prepares = preparation && preparationWork(preparation).length > 0 ? preparation.groups : [];
+  const prepared = preparation && preparationWork(preparation).length > 0 ? preparation.groups : [];
+  const prepares = prepared.flatMap((it) => groupsNamed(config.groups, it)).map(({ name }) => name);
   const checked = await checkHost(config, own, { planned: { paths, disables, takes, prepares } });
   const findings = [
     ...textsOf(checked, "fault"),

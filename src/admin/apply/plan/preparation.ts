@@ -1,55 +1,17 @@
-/** Plans the steps that make the other candidates of a new group like its origin. */
+/** Plans the steps that give a node the services of a new group, or a new machine those of all its groups. */
 import { dirname, join } from "node:path";
 import { listed } from "../../../base/format.ts";
-import { parseConfig } from "../../../config/parse.ts";
-import type { Config, GroupConfig } from "../../../config/types.ts";
+import { writtenName } from "../../../config/constraints/instances.ts";
+import type { Config } from "../../../config/types.ts";
+import { subjectsOf } from "../../../resource/comparison/subjects.ts";
 import type { PreparationFacts, PreparationWork } from "../blueprint.ts";
-import type { HostFacts } from "../facts.ts";
 import { abridged, describeRenumberings, exceptionAdvice, placeOf } from "../preparation_text.ts";
 import type { Step } from "../steps.ts";
+import { arrivingGroups, modelsOf, newMachinesByGroup } from "./models.ts";
 import { type Situation, step } from "./situation.ts";
 
 /** Without these units, a node can become unreachable. */
 const VITAL = /^(sshd?|dbus(-broker)?|systemd-networkd|NetworkManager|network(ing)?|wicked\w*)[.@]/;
-
-/**
- * The groups with an origin that the cluster has never had, not even under another name. Afterwards the
- * origin is a node like any other, and may be out of date, or a blank replacement.
- */
-export function arrivingGroups(config: Config, hosts: readonly HostFacts[]): GroupConfig[] {
-  const groups = config.groups.filter(({ origin }) => origin !== undefined);
-  if (groups.length === 0) return [];
-  const known = new Set(hosts.flatMap((host) => [
-    ...host.status?.groups.map(({ name }) => `group:${name}`) ?? [],
-    ...formerConfigs(config, host).flatMap(({ groups }) => groups.flatMap(marksOf)),
-  ]));
-  return groups.filter((group) => !marksOf(group).some((mark) => known.has(mark)));
-}
-
-function marksOf({ name, resources }: GroupConfig): string[] {
-  const parts = resources.flatMap((it) => {
-    if (it.kind === "systemd") return `unit:${it.unit}`;
-    if (it.kind === "lsb") return `script:${it.script}`;
-    return it.kind === "volume" ? `volume:${it.volume}` : [];
-  });
-  return [`group:${name}`, ...parts];
-}
-
-/** An attempt that was undone does not count, because its services have returned to the origin. */
-function formerConfigs({ file, paths }: Config, host: HostFacts): Config[] {
-  const { status, texts, history, revisions } = host;
-  const parse = (text: string) => parseConfig(text, file, paths).config ?? [];
-  // The undo of a setup stops the agents, and records no revision.
-  const lasting = revisions.filter(({ number, isApplied, isCompleted }) =>
-    isCompleted ||
-    isApplied && status !== null && !revisions.some(({ undoes }) => undoes === number)
-  );
-  return [
-    ...[...new Set(lasting.map(({ text }) => text))].flatMap(parse),
-    ...texts.flatMap(parse)
-      .filter(({ hash }) => hash === status?.config?.running || history.includes(hash)),
-  ];
-}
 
 /** A return must not wait for a preparation, or bring back what was deleted on the other nodes. */
 export function isReturn({ choices: { provenance } }: Situation): boolean {
@@ -87,6 +49,7 @@ export function preparationSteps(situation: Situation): Step[] {
       );
     }
   }
+  reportStoppedGroups(situation);
   return hosts.flatMap(({ node, preparation: facts }) => {
     if (facts === undefined) return [];
     obstacles.push(...facts.obstacles, ...renumberingObstacles(situation, node, facts));
@@ -101,6 +64,23 @@ export function preparationSteps(situation: Situation): Step[] {
     }
     return work.map((each) => step(node, each));
   });
+}
+
+/** Only a running group shows what it needs. The host checks decide whether the run can go ahead. */
+function reportStoppedGroups(situation: Situation): void {
+  const { config, hosts, choices, obstacles, notes } = situation;
+  const described = modelsOf(config, hosts).map(({ group }) => writtenName(group));
+  const compared = subjectsOf(config).map(({ group }) => group);
+  for (const [group, nodes] of newMachinesByGroup(config, hosts)) {
+    if (described.includes(group) || !compared.includes(group)) continue;
+    for (const { node, findings, preparation } of hosts.filter((it) => nodes.includes(it.node))) {
+      if (preparation?.groups.includes(group)) continue;
+      (findings.length > 0 && !choices.ignoreChecks ? obstacles : notes).push(
+        `${node} does not get the accounts, packages and files of group ${group}, because no node ` +
+          `runs that group. Start the group first, or install its services on ${node} yourself`,
+      );
+    }
+  }
 }
 
 /** The steps of one node. Packages bring files, so the copy always follows an installation. */
