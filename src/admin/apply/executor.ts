@@ -15,7 +15,7 @@ import type { Ports } from "./ports.ts";
 import { type Phase, PHASES } from "./recovery.ts";
 import { checkKeeper, checkStopped } from "./release_checks.ts";
 import { copyServiceFiles } from "./service_transfer.ts";
-import { describeStep, type Step, STEP_KINDS } from "./steps.ts";
+import { batchesOf, describeStep, type Step, STEP_KINDS } from "./steps.ts";
 import { asHarm, GroupFailed, Harmed, Watch } from "./watch.ts";
 import { writtenName } from "../../config/constraints/instances.ts";
 import { outagesOf, outageText } from "../../status/health/command_forecast.ts";
@@ -69,11 +69,13 @@ export class Execution {
     const { steps, pending } = this.job.plan;
     const firstNoticeable = steps.find((step) => !isPreparation(step));
     const total = done + steps.length + later;
-    for (const step of steps) {
+    for (const batch of batchesOf(steps)) {
       await this.#ports.beforeStep?.();
-      if (step === firstNoticeable) await this.#commit(pending);
-      this.#ports.say(`[${++done}/${total}] ${step.node}: ${describeStep(step)}`);
-      await this.#perform(step);
+      if (batch[0] === firstNoticeable) await this.#commit(pending);
+      for (const step of batch) {
+        this.#ports.say(`[${++done}/${total}] ${step.node}: ${describeStep(step)}`);
+      }
+      await (batch.length > 1 ? this.#start(batch) : this.#perform(batch[0]!));
     }
     await this.#ports.beforeStep?.();
   }
@@ -127,8 +129,7 @@ export class Execution {
       case "await-agent":
         return await this.#watch.agent(step.node);
       case "start-agent":
-        await nodes.order(step.node, step);
-        return await this.#watch.agent(step.node);
+        return await this.#start([step]);
       case "retire-agent":
         await nodes.order(step.node, step);
         if (await nodes.status(step.node) === null) return;
@@ -146,6 +147,17 @@ export class Execution {
       default:
         return await nodes.order(step.node, step);
     }
+  }
+
+  async #start(steps: readonly Step[]): Promise<void> {
+    this.#reach("starting");
+    const orders = steps.map(({ node }) =>
+      this.#ports.nodes.order(node, { action: "start-agent" })
+    );
+    // An undo must not stop an agent whose start is still under way.
+    await Promise.allSettled(orders);
+    await Promise.all(orders);
+    for (const { node } of steps) await this.#watch.agent(node);
   }
 
   /** If a group has moved since its new volume was formatted, the file system follows it. */

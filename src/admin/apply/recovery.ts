@@ -6,11 +6,19 @@ import type { Pending, Taken } from "./facts.ts";
  *
  * - `prepared`: nothing that the nodes would keep has changed.
  * - `committed`: the nodes keep the copied files, so only an undo can take them back.
+ * - `starting`: the run has begun to start agents, which a setup does first on its witness.
  * - `taken-over`: this run, or an interrupted one, has begun to take resources from the system.
  * - `verified`: the groups have been seen running with the configuration.
  * - `undoing`: the run restores the previous configuration.
  */
-export const PHASES = ["prepared", "committed", "taken-over", "verified", "undoing"] as const;
+export const PHASES = [
+  "prepared",
+  "committed",
+  "starting",
+  "taken-over",
+  "verified",
+  "undoing",
+] as const;
 /** See {@link PHASES}. */
 export type Phase = typeof PHASES[number];
 
@@ -31,7 +39,9 @@ export function recoveryOf(phase: Phase, change: Change, cause: Cause): Recovery
   if (phase === "undoing") return "leave";
   if (phase === "prepared" && cause === "request") return "leave";
   const hasStopped = stoppedServices(phase, change).length > 0;
-  if (hasStopped && change.isSetUp) return "undo-setup";
+  // A witness that has started alone would keep reporting the loss of its cluster.
+  const isAboutToStop = phase === "starting" && stoppedServices("taken-over", change).length > 0;
+  if ((hasStopped || isAboutToStop) && change.isSetUp) return "undo-setup";
   if (change.previous === null) return "leave";
   if (hasStopped && change.returnsCopies) return "restore";
   if (cause === "other") return "leave";

@@ -12,7 +12,9 @@ export type HostWork =
   | PreparationWork
   | { readonly action: "install-program" | "install-unit" }
   | { readonly action: "upgrade-program"; readonly version: string }
-  | { readonly action: "start-agent" | "retire-agent" | "abandon" }
+  /** The adjacent steps that have `together` are carried out at the same time. */
+  | { readonly action: "start-agent"; readonly together?: true }
+  | { readonly action: "retire-agent" | "abandon" }
   /** With `volume`, only the units that use the originals of its copy. */
   | { readonly action: "gate-units"; readonly volume?: string }
   | { readonly action: "give-back" | "hand-over"; readonly service: string }
@@ -158,6 +160,17 @@ export interface Plan {
   readonly revision: number;
   /** The steps complete the interrupted undo of a setup, instead of applying the configuration. */
   readonly isUndo?: true;
+}
+
+/** Divides steps into the sets that are carried out at the same time. */
+export function batchesOf(steps: readonly Step[]): Step[][] {
+  const batches: Step[][] = [];
+  for (const step of steps) {
+    const last = batches.at(-1);
+    if (last !== undefined && "together" in last[0]! && "together" in step) last.push(step);
+    else batches.push([step]);
+  }
+  return batches;
 }
 
 /** Whether a return to the previous revision leaves the effect of a step in place. */

@@ -13,6 +13,7 @@ import type {
 import type { Nodes, Ports } from "../../../src/admin/apply/ports.ts";
 import type { Order, Probe } from "../../../src/admin/apply/requests.ts";
 import type { Plan } from "../../../src/admin/apply/steps.ts";
+import { withoutWaitingWitness } from "../../../src/admin/apply/waiting_witness.ts";
 import { formatDifferences } from "../../../src/config/changes/change_text.ts";
 import { diffConfigs } from "../../../src/config/changes/diff.ts";
 import type { Config, VolumeConfig } from "../../../src/config/types.ts";
@@ -66,7 +67,7 @@ export class Model implements Nodes {
   /** The time at which a broken service is noticed. */
   breaksAt = 0;
   /** Called before each order. */
-  beforeOrder: (order: Order) => void = () => {};
+  beforeOrder: (order: Order, node: string) => void = () => {};
   /** Whether the administrator has asked for the undo. */
   wantsUndo = false;
   #pushed: string | null = null;
@@ -99,7 +100,8 @@ export class Model implements Nodes {
   survey(target: Target): Promise<Survey> {
     this.#target = target;
     const nodes = Object.keys(this.hosts).filter((node) => node !== this.skipped);
-    return Promise.resolve({ hosts: nodes.map((node) => this.#factsOf(node)), leaving: [] });
+    const hosts = nodes.map((node) => withoutWaitingWitness(target.config, this.#factsOf(node)));
+    return Promise.resolve({ hosts, leaving: [] });
   }
 
   status(node: string): Promise<StatusDocument | null> {
@@ -121,7 +123,7 @@ export class Model implements Nodes {
   }
 
   order(node: string, order: Order): Promise<void> {
-    this.beforeOrder(order);
+    this.beforeOrder(order, node);
     const host = this.hosts[node]!;
     if ("disk" in order) this.#write(host, order);
     else this.#obey(host, order);
@@ -134,6 +136,7 @@ export class Model implements Nodes {
     if (order.action === "install-program") host.program = true;
     if (order.action === "install-unit") host.unit = true;
     if (order.action === "take-over") host.service = false;
+    if (order.action === "retire-agent") host.running = null;
     if (order.action === "replace-files") [host.undo, host.file] = [{ file: host.file }, text];
     if (order.action === "keep-files") host.undo = null;
     if (order.action === "command" && order.command.type === "push") this.#pushed = config.hash;
@@ -147,7 +150,8 @@ export class Model implements Nodes {
     }
     if (order.action === "start-agent" || order.action === "restart-agent") {
       assert.ok(host.program && host.unit && host.file === text && host.undo === null);
-      host.running = text;
+      // The start of a running service has no effect.
+      if (order.action === "restart-agent" || host.running === null) host.running = text;
     }
     if (order.action === "grow") {
       const volume = config.volumes.find(({ name }) => name === order.volume)!;

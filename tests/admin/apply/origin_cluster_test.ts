@@ -80,18 +80,26 @@ long(test)("the drill after a copy loses no item, and outlives the command", asy
 long(test)("a copy completes after a kill and a power cut at every step", async (admin) => {
   await startServer(admin, SIZE_MIB);
   await append(admin, tables(SIZE_MIB));
-  for (const word of ["format the new", "while the services", "empty replica", "write "]) {
+  for (
+    const word of [
+      "format the new",
+      "while the services",
+      "empty replica",
+      "write ",
+      "witness: enable",
+    ]
+  ) {
     await admin.killAt(word);
     if (word === "while the services") await reboot(admin, "node1");
     await admin.sh("node1", isOriginal);
     await assertNothingLost(admin, "node1");
   }
-  for (const word of ["stop and disable", "originals aside", "keep the data"]) {
+  for (const word of ["stop and disable systemd", "originals aside", "keep the data"]) {
     await admin.killAt(word);
     await reboot(admin, "node1");
     await admin.sh("node1", "! systemctl is-active app");
   }
-  for (const word of ["start the agent", "push", "verify"]) await admin.killAt(word);
+  for (const word of ["node2: enable and start", "push", "verify"]) await admin.killAt(word);
   await assertNothingLost(admin, "node1");
   await admin.killAt("first resync");
   assert.deepEqual(interruptedBy(await admin.apply("applied")), []);

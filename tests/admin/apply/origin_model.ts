@@ -71,10 +71,10 @@ export class Origin extends Model {
     };
   }
 
-  /** Runs the command until it is about to give this order. */
+  /** Runs the command until it is about to give this order to a data node. */
   async killAt(action: Order["action"]): Promise<this> {
-    this.beforeOrder = (order) => {
-      if (order.action === action) throw new Killed();
+    this.beforeOrder = (order, node) => {
+      if (order.action === action && node !== "w") throw new Killed();
     };
     await assert.rejects(this.apply("a"), Killed);
     this.beforeOrder = () => {};
@@ -99,7 +99,7 @@ export class Origin extends Model {
     ) {
       return super.order(node, order);
     }
-    this.beforeOrder(order);
+    this.beforeOrder(order, node);
     assert.deepEqual([node, disks.get(DISK)?.replica], ["a", undefined]);
     assert.equal(this.copy, order.action === "format" ? "none" : "partial");
     assert.ok(order.action !== "finish-copy" || !service);
@@ -148,9 +148,11 @@ export class Undoing extends Stoppable {
     return model;
   }
 
-  /** Runs the command, and loses a node when this order is given. */
+  /** Runs the command, and loses a node when this order is given to a data node. */
   async lose(node: string, action: Order["action"]): Promise<string> {
-    this.beforeOrder = (order) => void (order.action === action && (this.lost = node));
+    this.beforeOrder = (order, to) => {
+      if (order.action === action && to !== "w") this.lost = node;
+    };
     return (await this.apply("a").then(() => assert.fail("no error"), (error) => error)).message;
   }
 
@@ -189,7 +191,7 @@ export class Undoing extends Stoppable {
     if (!["retire-agent", "dissolve", "erase", "give-back"].includes(order.action)) {
       return await super.order(node, order);
     }
-    this.beforeOrder(order);
+    this.beforeOrder(order, node);
     if (order.action === "retire-agent") host.running = null;
     if (order.action === "dissolve") delete host.disks.get(order.disk)!.replica;
     if (order.action !== "give-back") return;

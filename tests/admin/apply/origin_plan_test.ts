@@ -28,9 +28,9 @@ const obstaclesOf = async (model: Model) => (await model.apply("a", true)).obsta
 Deno.test("the service stops only between the early passes and the start of the group", async () => {
   const actions = await actionsOf(new Origin());
   assert.deepEqual(actions.filter((it) => !it.includes("install")), [
-    ...["a format", "a copy-data", "b create-replica", "b copy", "w copy"],
+    ...["a format", "a copy-data", "b create-replica", "b copy", "w copy", "w start-agent"],
     ...["a take-over", "b take-over", "a finish-copy", "a adopt"],
-    ...["a start-agent", "b start-agent", "w start-agent", "a push"],
+    ...["a start-agent", "b start-agent", "a push"],
     ...["a verify", "a confirm-failover"],
   ]);
 });
@@ -213,7 +213,7 @@ Deno.test("an origin that has never served the volume takes its data back alone"
     const model = new Undoing();
     assert.match(await model.lose("b", action), /services run on a again/);
     assert.deepEqual(model.givenBack, ["a volume:data", "a systemd:app"]);
-    assert.equal(model.hosts.a!.running, null);
+    assert.deepEqual([model.hosts.a!.running, model.hosts.w!.running], [null, null]);
   }
   for (const action of ["finish-copy", "adopt"] as const) {
     const model = await Undoing.running();
@@ -234,8 +234,8 @@ Deno.test("a volume that has served is not returned without the other nodes", as
 // Breaks when the stop of the origin's agent is taken for proof that it had not begun to serve.
 Deno.test("an agent that begins to serve during the undo is started again", async () => {
   const model = new Undoing();
-  model.beforeOrder = ({ action }) => {
-    if (action === "start-agent") model.lost = "b";
+  model.beforeOrder = ({ action }, node) => {
+    if (action === "start-agent" && node === "a") model.lost = "b";
     if (action === "retire-agent") model.hosts.a!.disks.get(DISK)!.replica!.served = true;
   };
   await assert.rejects(model.apply("a"), /may be set aside on a/);

@@ -18,30 +18,42 @@ const LETTERS = { "leave": "-", "restore": "R", "undo-setup": "U" };
 
 /** Each word is a phase, and each of its letters is the recovery for one of the causes. */
 const TABLE: [name: string, change: Change, expected: string][] = [
-  ["an edit", EDIT, "-RR-- RRR-- RRR-- RRR-- -----"],
-  ["an edit that takes a unit over", { ...EDIT, taken: running }, "-RR-- RRR-- RRR-- RRR-- -----"],
+  ["an edit", EDIT, "-RR-- RRR-- RRR-- RRR-- RRR-- -----"],
+  [
+    "an edit that takes a unit over",
+    { ...EDIT, taken: running },
+    "-RR-- RRR-- RRR-- RRR-- RRR-- -----",
+  ],
   [
     "the copy of a running service",
     { ...EDIT, taken: running, returnsCopies: true },
-    "-RR-- RRR-- RRRRR RRR-- -----",
+    "-RR-- RRR-- RRR-- RRRRR RRR-- -----",
   ],
   [
     "the copy of a stopped service",
     { ...EDIT, taken: idle, returnsCopies: true },
-    "-RR-- RRR-- RRR-- RRR-- -----",
+    "-RR-- RRR-- RRR-- RRR-- RRR-- -----",
   ],
   [
     "an edit without a way back",
     { ...EDIT, previous: null, taken: running, returnsCopies: true },
-    "----- ----- ----- ----- -----",
+    "----- ----- ----- ----- ----- -----",
   ],
-  ["a setup of empty servers", SETUP, "----- ----- ----- ----- -----"],
-  ["a setup with a stopped service", { ...SETUP, taken: idle }, "----- ----- ----- ----- -----"],
-  ["a setup with a running service", { ...SETUP, taken: running }, "----- ----- UUUUU ----- -----"],
+  ["a setup of empty servers", SETUP, "----- ----- ----- ----- ----- -----"],
+  [
+    "a setup with a stopped service",
+    { ...SETUP, taken: idle },
+    "----- ----- ----- ----- ----- -----",
+  ],
+  [
+    "a setup with a running service",
+    { ...SETUP, taken: running },
+    "----- ----- UUUUU UUUUU ----- -----",
+  ],
   [
     "a setup with a copy",
     { ...SETUP, taken: running, returnsCopies: true },
-    "----- ----- UUUUU ----- -----",
+    "----- ----- UUUUU UUUUU ----- -----",
   ],
 ];
 

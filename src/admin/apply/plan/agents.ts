@@ -3,36 +3,59 @@ import { listed } from "../../../base/format.ts";
 import { restartKind, survivesRestart } from "../../../config/changes/restart_kind.ts";
 import { isActiveNode } from "../../../status/health/survey.ts";
 import type { StatusDocument } from "../../../status/types.ts";
-import type { HostFacts } from "../facts.ts";
-import type { Step } from "../steps.ts";
+import type { HostFacts, Pending } from "../facts.ts";
+import type { Step, Work } from "../steps.ts";
 import { interruptedByReturn, interruptedOn, uncontrolled } from "./interruptions.ts";
 import { type Situation, step } from "./situation.ts";
 
-/** Starts the agents that are not running. */
-export function startSteps(situation: Situation): Step[] {
-  const { hosts, status, obstacles } = situation;
+/**
+ * Starts the agents that are not running, before and after the take-over of the services. A setup keeps
+ * its outage short: a witness runs no service and starts before it, and the data nodes start together.
+ */
+export function startSteps(
+  situation: Situation,
+  { isSetUp, taken = [] }: Pending,
+): { before: Step[]; after: Step[] } {
+  const { config, hosts, statuses } = situation;
   // The other nodes can serve while the command waits for the administrator.
   const rank = ({ service }: HostFacts) => Number(service === "manual");
-  return hosts.filter((host) => host.status === null).sort((a, b) => rank(a) - rank(b)).flatMap(
-    (host) => {
-      const { node, hasVoted } = host;
-      const action = host.service === "manual" ? "await-agent" : "start-agent";
-      if (action === "start-agent") situation.requireStartable(node);
-      const joins = status?.nodes.every(({ name }) => name !== node);
-      if (joins && hasVoted && situation.unfinished === undefined) {
-        obstacles.push(
-          `${node} has been a voter before. Move voter.log and voter.mark out of its state directory`,
-        );
-      }
-      return [
-        ...upgradeSteps(host),
-        step(node, { action }, [
-          ...uncontrolled(situation, host, host.strays),
-          ...interruptedByReturn(situation, node),
-        ]),
-      ];
-    },
+  const due = hosts.filter((host) => host.status === null).sort((a, b) => rank(a) - rank(b));
+  // Only its own agent stops these, so a majority without that agent could start a second copy.
+  const hasLeftovers = hosts.some(({ strays, addresses = [] }) =>
+    strays.length + addresses.length > 0
   );
+  const isHurried = isSetUp === true && statuses.length === 0 && !hasLeftovers &&
+    taken.some(({ wasRunning }) => wasRunning);
+  const isEarly = ({ node, service }: HostFacts) =>
+    isHurried && service !== "manual" && config.nodes.some((it) => it.name === node && it.witness);
+  return {
+    before: due.filter(isEarly).flatMap((host) => stepsToStart(situation, host, false)),
+    after: due.filter((host) => !isEarly(host))
+      .flatMap((host) => stepsToStart(situation, host, isHurried)),
+  };
+}
+
+function stepsToStart(situation: Situation, host: HostFacts, together: boolean): Step[] {
+  const { node, hasVoted, service, waitingAgent } = host;
+  if (service !== "manual") situation.requireStartable(node);
+  const joins = situation.status?.nodes.every(({ name }) => name !== node);
+  if (joins && hasVoted && situation.unfinished === undefined) {
+    situation.obstacles.push(
+      `${node} has been a voter before. Move voter.log and voter.mark out of its state directory`,
+    );
+  }
+  const work: Work = service === "manual"
+    ? { action: "await-agent" }
+    : { action: "start-agent", ...together && { together } };
+  return [
+    // It may have started with another configuration or key.
+    ...waitingAgent ? [step(node, { action: "retire-agent" })] : [],
+    ...upgradeSteps(host),
+    step(node, work, [
+      ...uncontrolled(situation, host, host.strays),
+      ...interruptedByReturn(situation, node),
+    ]),
+  ];
 }
 
 /** Restarts the agents that cannot take the change while they run, with the active nodes last. */

@@ -9,7 +9,7 @@ import { groupOfVolume, type Situation, step } from "./situation.ts";
 
 /** What the origins can take back without the other nodes. */
 export interface LoneReturn {
-  /** The agents of an unfinished setup, which would stop the units again. */
+  /** The agents of an unfinished setup, which would stop the units again or report its failure. */
   readonly retirements: readonly Step[];
   readonly dissolutions: readonly Step[];
   /** The copies, and the other resources of their groups on the origins. */
@@ -40,8 +40,11 @@ export function loneReturn(
       side.disk.holds === "replica" &&
       copies.some(({ node, volume }) => node === side.node && volume === side.volume)
     ).map(({ node, volume, path }) => step(node, { action: "dissolve", volume, disk: path }));
-  const origins = isSetUp ? [...new Set(copies.map(({ node }) => node))] : [];
-  const retirements = origins.map((node) => step(node, { action: "retire-agent" }));
+  const witnesses = situation.hosts.filter((host) => host.unstartable === null)
+    .map(({ node }) => node)
+    .filter((node) => config.nodes.some(({ name, witness }) => name === node && witness));
+  const agents = isSetUp ? [...new Set(copies.map(({ node }) => node)), ...witnesses] : [];
+  const retirements = agents.map((node) => step(node, { action: "retire-agent" }));
   return { retirements, dissolutions, returned };
 }
 

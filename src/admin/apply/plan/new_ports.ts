@@ -53,7 +53,8 @@ export function endsOf({ nodes, volumes, status }: Config): End[] {
  */
 export function usedConfigs(situation: Situation, host: HostFacts | undefined): Config[] | null {
   if (host === undefined) return null;
-  const { status, hasVoted, history } = host;
+  const { hasVoted, history } = host;
+  const status = host.waitingAgent ?? host.status;
   // A broken link must not keep a stopped agent from being started.
   if (status === null) return hasVoted && (history.length > 0 || situation.status) ? null : [];
   const [running, pushed] = [status.config?.running, status.config?.pushed]

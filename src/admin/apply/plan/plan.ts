@@ -50,6 +50,7 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
   const retire = retireSteps(situation);
   const moves = moveSteps(situation);
   const disks = Object.groupBy(diskSteps(situation), (each) => phaseOf(situation, each));
+  const starts = startSteps(situation, pending);
   const changes = [
     ...preparationSteps(situation),
     ...hostSteps(situation),
@@ -59,9 +60,10 @@ export function makePlan(target: Target, survey: Survey, choices: Choices): Plan
         step(node, { action: "copy", files }, interruptedByCopy(situation, node, files))
       ),
     ...disks.afterCopy ?? [],
+    ...starts.before,
     ...takeOverSteps(situation),
     ...disks.afterUnmount ?? [],
-    ...startSteps(situation),
+    ...starts.after,
     ...retire.before,
     ...moves.before,
     ...pushSteps(situation),
