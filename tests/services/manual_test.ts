@@ -16,3 +16,11 @@ test("the procedures work as written, and lose only the writes that they discard
   const failure = await runApart(program, settings, AbortSignal.timeout(TIMEOUT_MS));
   assert.ok(failure === "", failure);
 });
+
+test("a package that migrates its data is upgraded with the steps that update prints", async () => {
+  // Breaks when a changed conffile stops the manual's example, or a printed step fails or loses data.
+  const settings = { debian: await bareRoot(), executable: await basculeExecutable() };
+  const program = `${import.meta.dirname}/manual/migration.ts`;
+  const failure = await runApart(program, settings, AbortSignal.timeout(TIMEOUT_MS));
+  assert.ok(failure === "", failure);
+});

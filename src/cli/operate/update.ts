@@ -18,6 +18,7 @@ import { printError, printLine } from "../base/output.ts";
 import { Attendance, interruptedText } from "../../os/process/attendance.ts";
 import type { SshOptions } from "../../os/process/ssh.ts";
 import { Machines } from "../../admin/update/machines.ts";
+import { migrationAdvice } from "../../admin/update/migration.ts";
 import { remainingNodes } from "../../admin/update/plan.ts";
 import { type Progress, ProgressFile } from "../../admin/update/progress_file.ts";
 import { NodeNeeded, Rollout, TakenOver } from "../../admin/update/rollout.ts";
@@ -91,8 +92,14 @@ export async function runUpdate(options: UpdateOptions): Promise<number> {
   const isInterrupted = () => attendance.isInterrupted;
   const rollout = new Rollout({ ...ports, isInterrupted }, settings, progress);
   const abandoned = "the update was abandoned, so a group that fails may not return";
-  const outcome = await attendance.during(rollout.run(), abandoned).catch((error) => {
-    throw error instanceof CommandError ? stopped(error, file.read(), again) : error;
+  const outcome = await attendance.during(rollout.run(), abandoned).catch(async (error) => {
+    if (!(error instanceof CommandError)) throw error;
+    const progress = file.read();
+    const status = await ports.status().catch(() => null);
+    const advice = progress === null || status === null
+      ? []
+      : migrationAdvice({ config, status, progress, command: options.run, again });
+    throw new CommandError([stoppedText(error, progress, again), ...advice].join("\n"));
   });
   if (outcome === "rebooting") {
     printLine(`${self} is rebooting. When it is back, ${again}.`);
@@ -122,12 +129,10 @@ export function howToContinue(self: string, startOver: boolean): string {
   return `run the same command${startOver ? " without --start-over" : ""} on ${self} to continue`;
 }
 
-function stopped(error: CommandError, progress: Progress | null, again: string): CommandError {
+function stoppedText(error: CommandError, progress: Progress | null, again: string): string {
   const { node, step } = progress?.current ?? {};
   const state = node === undefined || error instanceof NodeNeeded || error instanceof TakenOver
     ? ""
     : ` at the step "${step}" of ${node}. A data node stays in standby mode meanwhile`;
-  return new CommandError(
-    `${error.message}.\nThe update has stopped${state}. Fix the cause, then ${again}`,
-  );
+  return `${error.message}.\nThe update has stopped${state}. Fix the cause, then ${again}`;
 }
