@@ -121,6 +121,48 @@ Deno.test("a client that rarely waits for a request does not slow a resync down"
   assert.ok(run.rate > 0.9 * FAST, `${run.rate / FAST} of full speed`);
 });
 
+/** A client commits in every step. Returns the share of the full speed at which blocks were copied. */
+function commitOften(run: Run, milliseconds: number, latency: number, copying: boolean): number {
+  let copied = 0;
+  for (const end = run.now + milliseconds; run.now < end; copied += run.bytes) {
+    run.pace.recordLatency(latency / 2);
+    run.pace.recordLatency(latency / 2, true);
+    run.go(STEP, { latency: null, slope: 0, bytesPerSecond: FAST }, copying);
+  }
+  return copied / (FAST * milliseconds / 1000);
+}
+
+Deno.test("a mostly idle client does not slow a resync down, even just after a failover", () => {
+  // Breaks when only the ratio of latencies counts, or when the limit must first rise from its floor.
+  const run = new Run();
+  commitOften(run, 500, 0.3, false);
+  const share = commitOften(run, 10_000, 2, true);
+  assert.ok(share > 0.95, `${share} of full speed`);
+});
+
+Deno.test("a resync yields to a mostly idle client if it takes much of that client's time", () => {
+  const run = new Run();
+  commitOften(run, 500, 0.3, false);
+  const share = commitOften(run, 10_000, 4, true);
+  assert.ok(share < 0.2, `${share} of full speed`);
+});
+
+Deno.test("a request every few seconds does not send a resync back to its floor", () => {
+  const run = new Run();
+  run.go(20_000, { latency: 1, slope: 8, bytesPerSecond: FAST, pause: 1500 });
+  assert.ok(run.rate > 0.9 * FAST, `${run.rate / FAST} of full speed`);
+});
+
+Deno.test("a resync yields as soon as a mostly idle client becomes busy", () => {
+  const run = new Run();
+  const machine = { latency: 1, slope: 8, bytesPerSecond: FAST };
+  commitOften(run, 500, 2, false);
+  commitOften(run, 10_000, 2, true);
+  run.go(2000, machine);
+  run.go(5000, machine);
+  assert.ok(run.mean < 2.5, `${run.mean} ms`);
+});
+
 Deno.test("the rate stays at its floor, a fraction of the best rate, however slow clients become", () => {
   const run = new Run();
   const machine = { latency: 1, slope: 1000, bytesPerSecond: FAST };

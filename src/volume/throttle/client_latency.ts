@@ -33,6 +33,11 @@ export class ClientLatency {
     return this.#requests > 0;
   }
 
+  /** The sum of the latencies in this window. */
+  get total(): number {
+    return this.#total;
+  }
+
   /** Whether the mean of this window is significant. */
   get isMeasured(): boolean {
     return this.#requests >= SAMPLES || this.#total >= LONG_WAIT;

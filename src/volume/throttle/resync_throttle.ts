@@ -5,6 +5,9 @@
  * requests take more than `latencyFactor` times their baseline latency, and rises otherwise. To
  * measure the baseline, copying pauses briefly every few seconds. The limit never falls below a
  * fraction of the best sustained rate, so a resync under load finishes in a predictable time.
+ *
+ * Clients that hardly wait for the volume have little time to lose, whatever the ratio of their latencies
+ * is. They only get small batches, because the group cannot fail over until a resync has finished.
  */
 
 import type { ResyncSettings } from "../../config/types.ts";
@@ -22,6 +25,8 @@ const PAUSE_EVERY = 20;
 const MAX_PAUSE_WINDOWS = 3;
 /** Clients count as idle if no request has completed for this many milliseconds. */
 const BUSY_FOR = 1000;
+/** Clients hardly wait if their latencies add up to less than this share of a window. */
+const LIGHT_LOAD = 0.25;
 /** The lowest value of the adaptive limit, in bytes per second. */
 const MIN_RATE = 4 * 1024 * 1024;
 /** Its highest value. It rises while nothing is copied, so a short resync runs at full speed. */
@@ -61,6 +66,8 @@ export class ResyncThrottle {
   /** The time until which clients count as active. */
   #busyUntil = 0;
   #pausing = false;
+  /** Whether the requests that completed last were delayed too much. */
+  #isSlow = false;
   #limit = Infinity;
   #tokens = 0;
   #filledAt: number;
@@ -152,8 +159,11 @@ export class ResyncThrottle {
     this.#rate.endWindow(elapsed);
     // Only completed requests count, because slowing down would not help a request that waits for
     // the resync to end.
-    if (this.#latencies.some(({ isActive }) => isActive)) this.#busyUntil = now + BUSY_FOR;
-    if (now < this.#busyUntil) this.#adjustLimit();
+    if (this.#latencies.some(({ isActive }) => isActive)) {
+      this.#busyUntil = now + BUSY_FOR;
+      this.#isSlow = false;
+    }
+    if (now < this.#busyUntil) this.#adjustLimit(elapsed);
     else this.#limit = Infinity;
     if (this.#limit === Infinity) this.#pausing = false;
     this.#windowFrom = now;
@@ -162,13 +172,15 @@ export class ResyncThrottle {
   }
 
   /** Adjusts the limit to the latency of active clients. */
-  #adjustLimit(): void {
+  #adjustLimit(elapsed: number): void {
     if (!this.#copied) this.#latencies.forEach((each) => each.learnBaseline());
-    const measured = this.#latencies.filter(({ isMeasured }) => isMeasured);
+    const isLight = this.#transfers.total + this.#flushes.total < LIGHT_LOAD * elapsed;
+    const measured = isLight ? [] : this.#latencies.filter(({ isMeasured }) => isMeasured);
     const comparable = measured.filter(({ baseline }) => baseline > 0);
     if (this.#limit === Infinity) {
-      // Clients have just become active, so start from the lowest limit.
-      this.#limit = this.floor;
+      // Clients have just become active. The limit needs seconds to rise from the floor, so it starts
+      // there only if copying may have delayed them.
+      this.#limit = this.#copied && !isLight ? this.floor : MAX_RATE;
       this.#pause(false);
     } else if (this.#pausing) {
       // The baseline needs a window without copying, so batches from before the pause must finish
@@ -176,13 +188,15 @@ export class ResyncThrottle {
       this.#windows++;
       if (!this.#copied || this.#windows >= MAX_PAUSE_WINDOWS) this.#pause(false);
     } else if (measured.length === 0) {
-      this.#limit *= FASTER;
+      // After a delayed request, a window without any probably means that the next one is waiting.
+      if (!this.#isSlow) this.#limit *= FASTER;
     } else if (comparable.length === 0) {
       // Pause to measure the baseline only now, so that a short resync finishes without a pause.
       this.#pause(this.#copied);
     } else {
-      const isSlow = comparable.some(({ slowdown }) => slowdown > this.settings.latencyFactor);
-      this.#limit = Math.max(this.floor, isSlow ? SLOWER * this.#usedLimit : FASTER * this.#limit);
+      this.#isSlow = comparable.some(({ slowdown }) => slowdown > this.settings.latencyFactor);
+      const limit = this.#isSlow ? SLOWER * this.#usedLimit : FASTER * this.#limit;
+      this.#limit = Math.max(this.floor, limit);
       this.#windows++;
       if (this.#windows >= PAUSE_EVERY) this.#pause(this.#copied);
     }
