@@ -16,7 +16,6 @@ import type { Fatal, WorkerInit } from "./control/messages.ts";
 import type { DiskFiles } from "./disk_io.ts";
 import type { ReplicationSettings } from "./peers/settings.ts";
 import type { AttachmentServer } from "./attachments/server.ts";
-import { unreadablePages } from "../disk/metadata_reader.ts";
 
 const SOCKET_CALLS = ["socket", "setsockopt", "bind", "listen"];
 
@@ -107,7 +106,7 @@ export function volumeInit(init: WorkerInit, replica: ReplicaDisk, now: number):
     diskTimeout: init.diskTimeout,
     peers: init.peers.map((peer) => peer.node),
     probesDisk: true,
-    unreadablePages: unreadablePages(replica.metadata),
+    unreadablePages: replica.unreadablePages,
     bootId: init.bootId,
     volatileCache: replica.disk.volatileCache,
     cacheLost: replica.lostCache,

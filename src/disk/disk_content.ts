@@ -26,11 +26,15 @@ const REPLICA_TAIL_BYTES = 256 << 20;
 /**
  * Reads a range of a file or device. The result is shorter only if the range extends past the end.
  */
-export function readAt(path: string, offset: number, length: number): Uint8Array<ArrayBuffer> {
+export function readAt(
+  path: string,
+  offset: number,
+  length: number,
+  into = new Uint8Array(length),
+): Uint8Array<ArrayBuffer> {
   const file = Deno.openSync(path, { read: true });
   try {
-    const bytes = new Uint8Array(length);
-    return bytes.subarray(0, fill(file, offset, bytes));
+    return into.subarray(0, fill(file, offset, into.subarray(0, length)));
   } finally {
     file.close();
   }

@@ -1,6 +1,7 @@
 /** Reads the metadata of a replica from a disk that may have unreadable sectors. */
-import { META_PAGE_BYTES } from "../volume/disk/layout.ts";
+import { type Geometry, META_PAGE_BYTES } from "../volume/disk/layout.ts";
 import { newestSuperblock } from "../volume/disk/superblock.ts";
+import { addPage, type BitmapPages, noPages } from "./bitmap_pages.ts";
 import { readAt } from "./disk_content.ts";
 
 /** A disk with more unreadable pages counts as failed. Each attempt may take seconds. */
@@ -11,13 +12,16 @@ const MOST_UNREADABLE = 8;
  */
 const DAMAGED = Uint8Array.from({ length: META_PAGE_BYTES }, (_, at) => 1 + (at >> 9));
 
-/** Counts the pages that {@linkcode readMetadataAt} could not read. */
-export function unreadablePages(region: Uint8Array): number {
-  let pages = 0;
-  for (let at = 0; at < region.length; at += META_PAGE_BYTES) {
-    if (DAMAGED.every((byte, i) => region[at + i] === byte)) pages++;
-  }
-  return pages;
+/** The size of each read of the bitmaps. */
+const PIECE_BYTES = 1 << 20;
+
+/** A whole metadata region, as plain data. */
+export interface StoredMetadata {
+  /** The region up to the bitmaps. */
+  readonly metadata: Uint8Array;
+  readonly bitmaps: BitmapPages;
+  /** The number of pages that could not be read. */
+  readonly unreadablePages: number;
 }
 
 /**
@@ -31,24 +35,69 @@ export function readMetadataAt(
   length: number,
   read = readAt,
 ): Uint8Array<ArrayBuffer> {
-  try {
-    return read(path, start, length);
-  } catch (error) {
-    const bytes = new Uint8Array(length);
-    let [end, unreadable] = [0, 0];
-    while (end < length) {
-      const wanted = Math.min(META_PAGE_BYTES, length - end);
+  return new PageReader(path, read).beginning(start, length);
+}
+
+/** Like {@linkcode readMetadataAt}, but reads a whole region. */
+export function readRegionAt(
+  path: string,
+  start: number,
+  { bitmapOffset, bytes }: Geometry,
+  read = readAt,
+): StoredMetadata {
+  const reader = new PageReader(path, read);
+  const metadata = reader.beginning(start, bitmapOffset);
+  const bitmaps = noPages((bytes - bitmapOffset) / META_PAGE_BYTES);
+  const buffer = new Uint8Array(Math.min(PIECE_BYTES, bytes - bitmapOffset));
+  for (let offset = metadata.length; offset < bytes; offset += buffer.length) {
+    const wanted = Math.min(buffer.length, bytes - offset);
+    const piece = reader.read(start + offset, buffer.subarray(0, wanted));
+    for (let at = 0; at + META_PAGE_BYTES <= piece.length; at += META_PAGE_BYTES) {
+      addPage(bitmaps, piece.subarray(at, at + META_PAGE_BYTES));
+    }
+    if (piece.length < wanted) break;
+  }
+  return { metadata, bitmaps, unreadablePages: reader.unreadable };
+}
+
+/** Reads around the unreadable pages of one region. */
+class PageReader {
+  unreadable = 0;
+  readonly #path: string;
+  readonly #read: typeof readAt;
+  #error: Error | undefined;
+
+  constructor(path: string, read: typeof readAt) {
+    this.#path = path;
+    this.#read = read;
+  }
+
+  beginning(start: number, length: number): Uint8Array<ArrayBuffer> {
+    const bytes = this.read(start, new Uint8Array(length));
+    if (this.#error && newestSuperblock(bytes).error !== undefined) throw this.#error;
+    return bytes;
+  }
+
+  /** The result is shorter than `into` only at the end of the disk. */
+  read(start: number, into: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
+    try {
+      return this.#read(this.#path, start, into.length, into);
+    } catch (error) {
+      this.#error = error as Error;
+    }
+    let end = 0;
+    while (end < into.length) {
+      const wanted = Math.min(META_PAGE_BYTES, into.length - end);
       let page = DAMAGED.subarray(0, wanted);
       try {
-        page = read(path, start + end, wanted);
+        page = this.#read(this.#path, start + end, wanted);
       } catch {
-        if (++unreadable > MOST_UNREADABLE) throw error;
+        if (++this.unreadable > MOST_UNREADABLE) throw this.#error;
       }
-      bytes.set(page, end);
+      into.set(page, end);
       end += page.length;
       if (page.length < wanted) break;
     }
-    if (newestSuperblock(bytes).error !== undefined) throw error;
-    return bytes.subarray(0, end);
+    return into.subarray(0, end);
   }
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirtyBitmap } from "../../src/volume/disk/bitmap.ts";
 import { formatMetadata, readMetadata } from "../../src/volume/disk/format.ts";
 import {
+  BITMAP_PAGE_BLOCKS,
   geometry,
   internalMetadataOffset,
   LOG_OFFSET,
@@ -17,27 +18,28 @@ import {
   readLog,
 } from "../../src/volume/disk/log_format.ts";
 import { encodeSuperblock } from "../../src/volume/disk/superblock.ts";
-import { readMetadataAt } from "../../src/disk/metadata_reader.ts";
+import { consumeRegion } from "../../src/disk/bitmap_pages.ts";
+import { readRegionAt } from "../../src/disk/metadata_reader.ts";
 import { FULL } from "../size.ts";
 
 const SIZE = 128 * 1024 * 1024;
 const EXPECTED = { volume: "data", size: SIZE };
 const LAYOUT = geometry(SIZE, 32);
+const INIT = {
+  volume: "data",
+  size: SIZE,
+  alExtents: 32,
+  replicaId: "0123456789abcdef",
+  storage: "5",
+  generation: "feedface",
+  blank: "no",
+  bootId: "b",
+} as const;
 
 /** Builds the metadata region of a Primary that was killed with writes in progress. */
 function region(transactions: number): { bytes: Uint8Array; extents: number[] } {
   const bytes = new Uint8Array(LAYOUT.bytes);
-  const init = {
-    volume: "data",
-    size: SIZE,
-    alExtents: 32,
-    replicaId: "0123456789abcdef",
-    storage: "5",
-    generation: "feedface",
-    blank: "no",
-    bootId: "b",
-  } as const;
-  for (const chunk of formatMetadata(init)) bytes.set(chunk.bytes, chunk.offset);
+  for (const chunk of formatMetadata(INIT)) bytes.set(chunk.bytes, chunk.offset);
   const table = new Int32Array(32).fill(LOG_EMPTY);
   const page = new Uint8Array(META_PAGE_BYTES);
   for (let i = 0; i < transactions; i++) {
@@ -180,13 +182,45 @@ Deno.test("metadata with the wrong volume name, log size or layout version is re
   assert.equal(internalMetadataOffset(SIZE), SIZE);
 });
 
-/** Reads a region from a disk on which the sectors at these offsets are unreadable. */
-function readAround(bytes: Uint8Array, bad: readonly number[]): Uint8Array {
-  return readMetadataAt("disk", 0, LAYOUT.bytes, (_path, from, length) => {
+/** Opens a region like an agent, from a disk on which the sectors at these offsets are unreadable. */
+function readAround(bytes: Uint8Array, bad: readonly number[], layout = LAYOUT) {
+  const stored = readRegionAt("disk", 0, layout, (_path, from, length) => {
     if (bad.some((at) => at >= from && at < from + length)) throw new Error("medium error");
     return bytes.slice(from, from + length);
   });
+  assert.equal(stored.unreadablePages, bad.length);
+  const { metadata, bitmaps } = structuredClone(stored);
+  const expected = { ...EXPECTED, size: layout.size };
+  return consumeRegion(metadata, bitmaps, (region) => readMetadata(region, expected));
 }
+
+// Breaks when the pages that share their bits in memory lose a dirty block, a stamp or a damage.
+Deno.test("a region that is read in several pieces keeps every page", () => {
+  const layout = geometry(70 * 2 ** 30, 32);
+  const bytes = new Uint8Array(layout.bytes);
+  for (const chunk of formatMetadata({ ...INIT, size: layout.size })) {
+    bytes.set(chunk.bytes, chunk.offset);
+  }
+  const bitmap = new DirtyBitmap(layout, 0);
+  bitmap.set(250 * BITMAP_PAGE_BLOCKS + 9, 10 * BITMAP_PAGE_BLOCKS);
+  bitmap.set(layout.blocks - 1, 1);
+  bitmap.stamps.set(12_345, 77);
+  for (let page; (page = bitmap.takeChangedPage()) >= 0;) {
+    bitmap.encodePage(page, bytes.subarray(bitmap.pageOffset(page)));
+  }
+  bytes[bitmap.pageOffset(3) + 2000] = 1;
+  const { bitmaps: [found], damage } = readAround(bytes, [bitmap.pageOffset(512)], layout);
+  assert.deepEqual(damage, ["bitmap page 3 of peer 0", "bitmap page 512 of peer 0"]);
+  assert.equal(found!.count, bitmap.count + 2 * BITMAP_PAGE_BLOCKS);
+  assert.equal(found!.next(4 * BITMAP_PAGE_BLOCKS), bitmap.next(0));
+  assert.ok(found!.has(layout.blocks - 1));
+  assert.equal(found!.stamps.of(12_345), 77);
+  const scattered = Array.from({ length: 9 }, (_, i) => bitmap.pageOffset(60 * i));
+  assert.throws(() => readAround(bytes, scattered, layout), /medium error/);
+  for (const length of [LOG_OFFSET + 1, layout.bitmapOffset, bitmap.pageOffset(256), -1]) {
+    assert.throws(() => readAround(bytes.subarray(0, length), [], layout), /truncated/);
+  }
+});
 
 // Breaks when one sector keeps a replica closed, or when a lost transaction passes for a torn one.
 Deno.test("an unreadable sector in any page loses no superblock, extent or dirty block", () => {
@@ -194,7 +228,7 @@ Deno.test("an unreadable sector in any page loses no superblock, extent or dirty
     const { bytes, extents } = region(transactions);
     const { superblock } = readMetadata(bytes, EXPECTED);
     for (let at = 0; at < bytes.length; at += META_PAGE_BYTES) {
-      const found = readMetadata(readAround(bytes, [at]), EXPECTED);
+      const found = readAround(bytes, [at]);
       const dirty = found.bitmaps[0]!;
       assert.deepEqual(found.superblock, superblock);
       assert.ok(dirty.has(31_000), `offset ${at}`);
@@ -208,5 +242,5 @@ Deno.test("a disk with no readable superblock or with many unreadable pages repo
   assert.throws(() => readAround(bytes, SUPERBLOCK_OFFSETS), /medium error/);
   const many = Array.from({ length: 9 }, (_, page) => (1 + page) * META_PAGE_BYTES);
   assert.throws(() => readAround(bytes, many), /medium error/);
-  assert.throws(() => readMetadata(readAround(bytes.subarray(0, -1), [0]), EXPECTED), /truncated/);
+  assert.throws(() => readAround(bytes.subarray(0, -1), [0]), /truncated/);
 });

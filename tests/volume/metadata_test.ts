@@ -90,6 +90,19 @@ Deno.test("the bitmap of a 16 TiB volume handles its last blocks without overflo
   assert.equal(bitmap.count, 0);
 });
 
+Deno.test("only the partly dirty pages of a bitmap take memory", () => {
+  const bitmap = new DirtyBitmap(geometry(TIB, 67), 0);
+  const clean = bitmap.memory;
+  assert.ok(clean < 1.2 * 2 ** 20, `${clean} bytes`);
+  bitmap.set(7, 3 * BITMAP_PAGE_BLOCKS);
+  assert.equal(bitmap.memory, clean + 2 * BITMAP_PAGE_BLOCKS / 8);
+  bitmap.fill();
+  // The last page extends beyond the volume.
+  assert.equal(bitmap.memory, clean + BITMAP_PAGE_BLOCKS / 8);
+  bitmap.clear(0, bitmap.count);
+  assert.equal(bitmap.memory, clean);
+});
+
 Deno.test("new metadata reads back correctly, and zeroed disks share their first generation", () => {
   const found = readMetadata(region(), EXPECTED);
   assert.equal(found.superblock.replicaId, INIT.replicaId);
@@ -262,44 +275,68 @@ Deno.test("a bit flip anywhere in the metadata never makes a dirty block clean",
   );
 });
 
-Deno.test("the bitmap matches a simple model under random changes", () => {
-  const layout = geometry(512 * 1024 * 1024, 16);
-  const block = fc.nat(layout.blocks - 1);
-  fc.assert(
-    fc.property(
-      fc.array(fc.tuple(fc.boolean(), block, fc.integer({ min: 1, max: 3000 })), { maxLength: 30 }),
-      (changes) => {
-        const bitmap = new DirtyBitmap(layout, 0);
-        const model = new Uint8Array(layout.blocks);
-        for (const [dirty, first, most] of changes) {
-          const blocks = Math.min(most, layout.blocks - first);
-          if (dirty) bitmap.set(first, blocks);
-          else bitmap.clear(first, blocks);
-          model.fill(dirty ? 1 : 0, first, first + blocks);
-        }
-        assert.equal(bitmap.count, model.reduce((sum, one) => sum + one, 0));
-        let at = bitmap.next(0);
-        let expected = model.indexOf(1);
-        while (expected >= 0) {
-          assert.equal(at, expected);
-          const run = bitmap.runLength(at, layout.blocks);
-          let end = expected;
-          while (end < layout.blocks && model[end] === 1) end++;
-          assert.equal(run, end - expected);
-          at = bitmap.next(at + run);
-          expected = model.indexOf(1, end);
-        }
-        assert.equal(at, -1);
-        const again = new DirtyBitmap(layout, 0);
-        for (let page = 0; page < layout.bitmapPages; page++) {
-          const bytes = new Uint8Array(4096);
-          bitmap.encodePage(page, bytes);
-          assert.ok(again.loadPage(page, bytes));
-        }
-        assert.equal(again.count, bitmap.count);
-      },
-    ),
-    { numRuns: 40 },
+/** The runs of dirty blocks, as pairs of the first block and the length. */
+function runsOf(bitmap: DirtyBitmap, blocks: number): number[][] {
+  const runs: number[][] = [];
+  for (let at = bitmap.next(0); at >= 0;) {
+    const length = bitmap.runLength(at, blocks);
+    runs.push([at, length]);
+    at = bitmap.next(at + length);
+  }
+  return runs;
+}
+
+function runsIn(model: Uint8Array): number[][] {
+  const runs: number[][] = [];
+  for (let at = model.indexOf(1); at >= 0;) {
+    const clean = model.indexOf(0, at);
+    const end = clean < 0 ? model.length : clean;
+    runs.push([at, end - at]);
+    at = model.indexOf(1, end);
+  }
+  return runs;
+}
+
+// Breaks when a page that all clean or all dirty pages share is modified, or a change is not written.
+Deno.test("the bitmap and its written pages match a simple model under random changes", () => {
+  const small = geometry(300 * 1024 * 1024 + 5 * 4096, 16);
+  const large = geometry(512 * 1024 * 1024, 16);
+  const nearBoundary = fc.tuple(fc.nat(4), fc.integer({ min: -2, max: 2 }))
+    .map(([page, offset]) => Math.max(0, page * BITMAP_PAGE_BLOCKS + offset));
+  const change = fc.tuple(
+    fc.constantFrom("set", "clear", "set", "clear", "map", "grow"),
+    fc.oneof(fc.nat(large.blocks), nearBoundary),
+    fc.oneof(fc.nat(3000), nearBoundary, fc.constant(large.blocks)),
   );
+  const check = fc.property(fc.array(change, { maxLength: 30, size: "max" }), (changes) => {
+    let layout = small;
+    const bitmap = new DirtyBitmap(layout, 0);
+    const model = new Uint8Array(large.blocks);
+    const pages = Array.from({ length: large.bitmapPages }, () => new Uint8Array(4096));
+    pages.forEach((bytes, page) => new DirtyBitmap(large, 0).encodePage(page, bytes));
+    for (const [what, position, most] of changes) {
+      const first = position % layout.blocks;
+      const blocks = Math.min(most, layout.blocks - first);
+      if (what === "grow") bitmap.grow(layout = large);
+      else if (what === "map") {
+        bitmap.setMap(first - first % 32, Uint32Array.of(0, 1 << first % 32), 1, 1);
+        model[first] = 1;
+      } else {
+        bitmap[what](first, blocks);
+        model.fill(what === "set" ? 1 : 0, first, first + blocks);
+      }
+      assert.equal(bitmap.has(first), model[first] === 1);
+      for (let page; (page = bitmap.takeChangedPage()) >= 0;) bitmap.encodePage(page, pages[page]!);
+    }
+    const again = new DirtyBitmap(layout, 0);
+    for (let page = 0; page < layout.bitmapPages; page++) {
+      assert.ok(again.loadPage(page, pages[page]!));
+    }
+    for (const each of [bitmap, again]) {
+      assert.equal(each.count, model.reduce((sum, one) => sum + one, 0));
+      assert.deepEqual(runsOf(each, layout.blocks), runsIn(model));
+    }
+  });
+  fc.assert(check, { numRuns: 60 });
   assert.equal(BITMAP_PAGE_BLOCKS % 1024, 0);
 });

@@ -9,6 +9,7 @@ import {
   type Geometry,
   geometry,
   LAYOUT_VERSION,
+  LOG_OFFSET,
   logTransactionOffset,
   META_PAGE_BYTES,
   SUPERBLOCK_OFFSETS,
@@ -118,6 +119,13 @@ export function* formatMetadata(init: FormatInit): Generator<MetadataChunk> {
   }
 }
 
+/** The bytes of a metadata region, which need not all be in memory. */
+export interface Region {
+  readonly length: number;
+  /** Returns bytes before the bitmaps, or one page of a bitmap, which is valid until the next call. */
+  subarray(start: number, end: number): Uint8Array;
+}
+
 /** A replica's metadata as it was read from disk. */
 export interface Metadata {
   readonly layout: Geometry;
@@ -148,8 +156,8 @@ export interface Expected {
  * Decodes a metadata region. Throws an error with instructions if there is no valid superblock or
  * if it does not match the volume. Damage to the log or a bitmap only marks blocks as dirty.
  */
-export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
-  const { newest, overwriteOrder } = readSuperblocks(region);
+export function readMetadata(region: Region, expected: Expected): Metadata {
+  const { newest, overwriteOrder } = readSuperblocks(region.subarray(0, LOG_OFFSET));
   const recreate = recreateText(expected.volume);
   if (newest.error !== undefined) {
     if (newest.version !== undefined && newest.version !== LAYOUT_VERSION) {
@@ -194,7 +202,7 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
   // A crash may have lost the removal of a stamp.
   const term = superblock.clean ? superblock.term ?? 0 : 0;
   const bitmaps = readBitmaps(region, layout, term, damage);
-  const log = readLog(layout, region, superblock.logFrom);
+  const log = readLog(layout, region.subarray(0, layout.bitmapOffset), superblock.logFrom);
   if (log.damage !== null) {
     damage.push(`activity log: ${log.damage}`);
     for (const bitmap of bitmaps) bitmap.fill();
@@ -213,7 +221,7 @@ export function readMetadata(region: Uint8Array, expected: Expected): Metadata {
 
 /** Adds the descriptions of damaged pages to `damage`. */
 function readBitmaps(
-  region: Uint8Array,
+  region: Region,
   layout: Geometry,
   term: number,
   damage: string[],

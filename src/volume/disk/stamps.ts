@@ -132,8 +132,9 @@ export class Stamps {
     const confirmed = isCurrent ? view.getUint32(CONFIRMED_AT) : 0;
     for (let i = 0; i < PAGE_EXTENTS; i++) {
       const stamp = view.getUint32(FIRST_BYTE + 3 * i) >>> 8;
-      this.#values[page * PAGE_EXTENTS + i] = stamp && stamp | (confirmed >>> i & 1) * CONFIRMED;
-      this.count += Math.sign(stamp);
+      if (stamp === 0) continue;
+      this.#values[page * PAGE_EXTENTS + i] = stamp | (confirmed >>> i & 1) * CONFIRMED;
+      this.count++;
     }
   }
 
@@ -142,7 +143,7 @@ export class Stamps {
    * each keeps its dirty bits for as long as it keeps these stamps.
    */
   loaded(nextDirty: (from: number) => number): void {
-    for (let block = nextDirty(0); block >= 0;) {
+    for (let block = nextDirty(0); block >= 0 && this.count > 0;) {
       const extent = Math.floor(block / EXTENT_BLOCKS);
       if (!this.isConfirmed(extent)) {
         this.count -= Math.sign(this.of(extent));

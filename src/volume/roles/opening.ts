@@ -80,7 +80,7 @@ function reviewSeals(context: VolumeContext, found: Superblock): number {
   const { init, bitmap: { stamps }, layout, hasPeer, io } = context;
   const isBypassed = found.scrubFrom === undefined || found.untracked || init.changed !== undefined;
   if (isBypassed || !hasPeer || io.seals?.isNew !== false) {
-    for (let extent = 0; extent < layout.extents; extent++) stamps.drop(extent);
+    for (let extent = 0; extent < layout.extents && stamps.count > 0; extent++) stamps.drop(extent);
   }
   return stamps.term ||= crc32(init.freshStorage) || 1;
 }
