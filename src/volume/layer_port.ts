@@ -58,7 +58,7 @@ function sealPort(
   { source, target, upkeep }: ReportedParts,
 ): Pick<
   LayerPort,
-  "sealOf" | "check" | "upholdSeal" | "cut" | "preservedWrong"
+  "sealOf" | "stampOf" | "check" | "upholdSeal" | "cut" | "preservedWrong"
 > {
   const { seals, damage, bitmap: { stamps } } = context;
   const record = (chunk: number, skipped?: number) => {
@@ -73,6 +73,7 @@ function sealPort(
     confirmed(chunk) || stamps.of(Math.floor(chunk / EXTENT_CHUNKS));
   return {
     sealOf: (chunk) => confirmed(chunk) ? "confirmed" : stampFor(chunk) ? "unconfirmed" : null,
+    stampOf: stampFor,
     check(chunk, crcs, done) {
       const runs = [chunk * CHUNK_BLOCKS, crcs.length];
       seals.check(runs, crcs, ({ wrong }) => done(wrong.length > 0), () => stampFor(chunk));

@@ -83,6 +83,8 @@ export interface LayerPort {
    * Seals and snapshots have chunks of the same size.
    */
   sealOf(chunk: number): "confirmed" | "unconfirmed" | null;
+  /** The stamp of that seal, or 0. */
+  stampOf(chunk: number): number;
   /** Compares the checksums of a chunk's blocks with that seal. `done` may be called at once. */
   check(chunk: number, crcs: Uint32Array, done: (isWrong: boolean) => void): void;
   /**

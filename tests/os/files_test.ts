@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { syncDirectory, writeFileAtomically } from "../../src/os/disk/durable_file.ts";
+import { syncDirectory, writeAt, writeFileAtomically } from "../../src/os/disk/durable_file.ts";
 import {
   closeDisk,
   diskSize,
   dropPageCache,
   extentAt,
+  holeEnd,
   isCachedRange,
   openDisk,
   sectorSize,
@@ -65,6 +66,20 @@ Deno.test(
       closeDisk(fd);
     }
     assert.throws(() => closeDisk(fd), { code: "EBADF" });
+  }),
+);
+
+// Breaks when a backup takes unflushed data, or the missing end of a truncated disk, for zeroes.
+Deno.test(
+  "a hole ends at unflushed data and at the end of the file",
+  withDirectory((directory) => {
+    using file = Deno.createSync(`${directory}/file`);
+    file.truncateSync(32 << 20);
+    writeAt(file, 8 << 20, Uint8Array.of(1));
+    const fd = openDisk(`${directory}/file`);
+    const ends = [0, 8, 16, 40].map((mib) => holeEnd(fd, mib << 20) / 2 ** 20);
+    closeDisk(fd);
+    assert.deepEqual(ends, [8, 8, 32, 40]);
   }),
 );
 

@@ -20,6 +20,7 @@ function act(stores: Stores, step: number): void {
   if (layer.snapshots.length === 0) return;
   const label = random.pick(layer.snapshots);
   const { id, name, size } = label;
+  stores.emptyExtents(index, id);
   if (random.is(0.002 * layer.snapshots.length)) stores.order(index, { what: "delete", name });
   if (random.is(0.05)) stores.sites[index]!.verifyChanges(label, layer.snapshots.at(-1) ?? label);
   if (random.is(0.3)) stores.verify(index, id, random.below(size / EXTENT_BYTES) * EXTENT_BLOCKS);

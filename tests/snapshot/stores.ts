@@ -1,10 +1,14 @@
 /** Adds the simulator's snapshot stores, and its checks of them, to a pair of replicas. */
+import assert from "node:assert/strict";
 import { CHUNK_BLOCKS, type Image, StoreWatch } from "../../src/sim/checks/store_watch.ts";
 import { StoreDisk, valuesOf } from "../../src/sim/hardware/store_disk.ts";
 import type { StoreIo } from "../../src/snapshot/types.ts";
+import type { Region } from "../../src/volume/disk/format.ts";
+import { EXTENT_BLOCKS, EXTENT_BYTES } from "../../src/volume/disk/layout.ts";
 import type { LayerCommand } from "../../src/volume/layer_types.ts";
 import type { VolumeInit, VolumeIo } from "../../src/volume/types.ts";
 import { openVolume, type Volume } from "../../src/volume/volume.ts";
+import { BLOCK } from "../volume/fake_disk.ts";
 import type { FakeNode } from "../volume/fake_node.ts";
 import type { World } from "../volume/harness.ts";
 
@@ -29,7 +33,7 @@ export class Stores {
   }
 
   /** Pass this as `WorldOptions.open`. */
-  readonly open = (io: VolumeIo, init: VolumeInit, metadata: Uint8Array): Volume => {
+  readonly open = (io: VolumeIo, init: VolumeInit, metadata: Region): Volume => {
     const node = this.world.nodes.find(({ name }) => name === init.node)!;
     const site = this.sites[node.index]!;
     site.store.crash(node.boots !== this.#boots[node.index], this.world.random);
@@ -63,11 +67,22 @@ export class Stores {
     this.sites[index]!.verify(id, Math.floor(block / CHUNK_BLOCKS));
   }
 
+  /** The extents of a snapshot that are reported as empty, after checking that they are. */
+  emptyExtents(index: number, id: string): number[] {
+    const { layer, images } = this.sites[index]!;
+    const size = layer!.snapshots.find((label) => label.id === id)?.size ?? EXTENT_BYTES;
+    const empty = [...Array(Math.ceil(size / EXTENT_BYTES)).keys()].filter(layer!.emptiness(id));
+    for (const block of images.get(id)?.keys() ?? []) {
+      assert.ok(!empty.includes(Math.floor(block / EXTENT_BLOCKS)), `${id} hides block ${block}`);
+    }
+    return empty;
+  }
+
   /** The store as the present agent of a node uses it. */
   storeIo(store: StoreDisk, node: FakeNode, io: VolumeIo): StoreIo {
     const { world } = this;
     const { life, index } = node;
-    return store.open({
+    const opened = store.open({
       beforeResync: true,
       later(run) {
         const dueAt = world.now + store.latency;
@@ -85,5 +100,13 @@ export class Stores {
       fill: (buffer, bytes) => node.buffers.set(buffer, valuesOf(bytes)),
       send: (message) => io.sendControl(0, message),
     });
+    // This disk has a hole wherever it holds zeroes.
+    const holeEnd = (offset: number) =>
+      node.disk.cache.entries().reduce(
+        (end, [block, value]) =>
+          value && block * BLOCK >= offset ? Math.min(end, block * BLOCK) : end,
+        Infinity,
+      );
+    return { ...opened, holeEnd };
   }
 }

@@ -31,6 +31,12 @@ export function stampOf(sums: Uint32Array, extent: number, blocks: number): numb
   return 1 + (combinedSum(sums) + missing) % STAMP_MAX;
 }
 
+/** The stamp of a whole extent in which every block has this checksum. */
+export function uniformStamp(crc: number): number {
+  const sum = combinedSum(new Uint32Array(CHUNK_BLOCKS).fill(crc));
+  return stampOf(new Uint32Array(EXTENT_CHUNKS).fill(sum), 0, EXTENT_BLOCKS);
+}
+
 /**
  * Whether two different records have the same stamp. That is no accident: CRCs are linear, so equal
  * changes to two blocks can cancel out. A crash could bring the older record back, so the newer one
