@@ -36,6 +36,8 @@ testWith("cc")("bash completes commands, options, and names of the configuration
     await Deno.writeTextFile(file, SAMPLE);
     const expected: [string, string[]][] = [
       ["bascule mai", ["maintenance"]],
+      [`bascule -c ${file} st`, ["standby", "start", "status", "stop"]],
+      [`bascule -c ${file} --node `, ["a", "b", "w"]],
       ["bascule maintenance o", ["off", "on"]],
       ["bascule status --j", ["--json"]],
       [`bascule -c ${file} cleanup `, ["web"]],

@@ -26,6 +26,17 @@ Deno.test("the help lists every command under one task", () => {
   assert.deepEqual(listed.sort(), names.sort());
 });
 
+// Breaks when the overview or the completion shows a stale copy of the briefs.
+Deno.test("the generated list of briefs is current", () => {
+  const file = new URL("../../src/cli/help/briefs.json", import.meta.url);
+  const briefs = ENTRIES.filter(({ name }) => !/ |^(help|completions)$/.test(name))
+    .map(({ name, brief }) => [name, brief]);
+  const expected = `${JSON.stringify(Object.fromEntries(briefs), null, 2)}\n`;
+  if (Deno.env.get("BASCULE_REWRITE") === "1") Deno.writeTextFileSync(file, expected);
+  const advice = 'run "BASCULE_REWRITE=1 deno task test tests/cli/help_test.ts"';
+  assert.equal(Deno.readTextFileSync(file), expected, advice);
+});
+
 // Breaks when a further command, or a longer first sentence, pushes the start off the screen.
 Deno.test("the first help fits one screen, and help --all lists every command", async () => {
   const listed = (text: string) => text.match(/(?<=^ {2})[a-z][a-z-]*(?= {2})/gm);

@@ -5,7 +5,7 @@ import { globalOptionsOf } from "../../src/cli/base/global_options.ts";
 import { globalOptions } from "../../src/cli/base/options.ts";
 import { findRuntimeDirectory } from "../../src/cli/inspect/local_status.ts";
 import { evidentRuntime } from "../../src/config/file.ts";
-import { bundle } from "../../tools/compile/bundle.ts";
+import { type Bundle, bundle } from "../../tools/compile/bundle.ts";
 import { ROOT } from "../../tools/source_tree.ts";
 
 const CLUSTER = `
@@ -21,10 +21,13 @@ b = { links = ["udp://127.0.0.2:7000"] }
 c = { links = ["udp://127.0.0.3:7000"], witness = true }
 `;
 
-Deno.test("health and status load no heavy modules", async () => {
-  const { chunks } = await bundle(ROOT, `${ROOT}/main.ts`);
+let program: Promise<Bundle> | undefined;
+
+/** The code that the executable loads with these files of `src/cli`. */
+async function codeOf(...files: string[]): Promise<string> {
+  const { chunks } = await (program ??= bundle(ROOT, `${ROOT}/main.ts`));
   const loaded = new Set(
-    ["cli", "inspect/health", "inspect/status"].map((file) =>
+    files.map((file) =>
       [...chunks].find(([, script]) => script.includes(`// src/cli/${file}.ts\n`))![0]
     ),
   );
@@ -35,6 +38,19 @@ Deno.test("health and status load no heavy modules", async () => {
     // Static imports are not indented, unlike the dynamic ones in functions.
     for (const [, next] of script.matchAll(/^(?! ).*\$load\("([^"]+)"\)/gm)) loaded.add(next!);
   }
+  return code;
+}
+
+Deno.test("the overview and the completion load neither a command nor the parser of the configuration", async () => {
+  const code = await codeOf("cli", "usage", "completion");
+  assert.equal(
+    /\/\/ src\/(config\/parse|explanations\/|admin\/|agent\/).*/.exec(code)?.[0],
+    undefined,
+  );
+});
+
+Deno.test("health and status load no heavy modules", async () => {
+  const code = await codeOf("cli", "inspect/health", "inspect/status");
   assert.ok(code.includes("// src/api/client.ts"));
   const heavy =
     /\/\/ src\/(config\/parse|explanations\/rules|api\/api|os\/(?!write_all)|(agent|dataplane|disk)\/).*|toml-eslint/;

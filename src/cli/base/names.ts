@@ -14,10 +14,10 @@ import { writtenName } from "../../config/constraints/instances.ts";
 export interface KnownNames {
   config(): Config | undefined;
   /** The problem codes, event rules and configuration keys. */
-  readonly terms: readonly string[];
+  terms(): readonly string[];
 }
 
-let known: KnownNames = { config: () => undefined, terms: [] };
+let known: KnownNames = { config: () => undefined, terms: () => [] };
 
 /** Must precede a completion. */
 export function suggestFrom(names: KnownNames): void {
@@ -36,7 +36,7 @@ export const volumeName = nameOf("VOLUME", (config) => config.volumes);
 export const ruleName: ValueParser<"sync", string> = {
   ...string({ metavar: "RULE" }),
   *suggest(prefix) {
-    for (const text of known.terms) if (text.startsWith(prefix)) yield { kind: "literal", text };
+    for (const text of known.terms()) if (text.startsWith(prefix)) yield { kind: "literal", text };
   },
 };
 

@@ -6,6 +6,7 @@ import { formatUsage, formatUsageTerm, type Usage } from "@optique/core/usage";
 import type { Command } from "../base/command.ts";
 import { VARIABLES } from "../base/global_options.ts";
 import { globalOptions } from "../base/options.ts";
+import BRIEFS from "./briefs.json" with { type: "json" };
 import { EXAMPLES } from "./examples.ts";
 
 /** An option, an argument or an exit code, with its description. */
@@ -77,6 +78,15 @@ export function catalogOf(commands: readonly Command[]): CommandEntry {
       term.type === "command" && !term.hidden ? [entryOf(command, [term.name])] : []
     )
   );
+  return programOf(members);
+}
+
+/** Like {@linkcode catalogOf} for all commands, but with only their briefs, so that none is loaded. */
+export function outline(): CommandEntry {
+  return programOf(Object.entries(BRIEFS).map(([name, brief]) => ({ ...BLANK, name, brief })));
+}
+
+function programOf(members: readonly CommandEntry[]): CommandEntry {
   return {
     ...BLANK,
     name: "",
