@@ -1,11 +1,12 @@
 /**
  * `deno task bench start [EXECUTABLE...]` measures the processor time of `bascule version` with the
  * host's glibc, with the bundled one, and for other builds. The runs alternate, so that a change of
- * the machine's load affects all of them equally. With `--agents`, it measures the start of a cluster
- * instead.
+ * the machine's load affects all of them equally. With `--commands`, it measures the help and the
+ * completion instead, and with `--agents` the start of a cluster.
  *
  * @module
  */
+import { basename } from "node:path";
 import { parseArgs } from "node:util";
 import { printLine } from "../../src/cli/base/output.ts";
 import { outputOf } from "../programs.ts";
@@ -13,41 +14,78 @@ import { ROOT } from "../source_tree.ts";
 import { inNamespaces, runWith, wholeNumber } from "./run.ts";
 import { measureStarts } from "./scale/agent_start.ts";
 
-const USAGE = "deno task bench start [--agents] [--rounds N] [EXECUTABLE]...";
+const USAGE = "deno task bench start [--agents|--commands] [--rounds N] [EXECUTABLE]...";
 const OWN = `${ROOT}/dist/bascule`;
-const TIMED = 'TIMEFORMAT="%3U %3S"; { time "$0" version >/dev/null; } 2>&1';
+const TIMED = 'TIMEFORMAT="%3U %3S"; { time "$0" "$@" >/dev/null; } 2>&1';
+/** The last word of a completion is the one that is being typed. */
+const COMMANDS = [
+  "version",
+  "help",
+  "help --all",
+  "help status",
+  "completions bash ",
+  "completions bash st",
+  "completions bash move w",
+  "completions bash volume st",
+  "completions bash apply --s",
+];
 
 interface Settings {
   readonly agents: boolean;
+  readonly commands: boolean;
   readonly rounds: number;
   readonly others: readonly string[];
 }
 
 function settings(): Settings {
-  const { values: { agents, rounds }, positionals } = parseArgs({
+  const { values: { agents, commands, rounds }, positionals } = parseArgs({
     args: Deno.args,
-    options: { agents: { type: "boolean", default: false }, rounds: { type: "string" } },
+    options: {
+      agents: { type: "boolean", default: false },
+      commands: { type: "boolean", default: false },
+      rounds: { type: "string" },
+    },
     allowPositionals: true,
   });
   return {
     agents,
-    rounds: wholeNumber("rounds", rounds ?? (agents ? "11" : "400")),
+    commands,
+    rounds: wholeNumber("rounds", rounds ?? (agents || commands ? "11" : "400")),
     others: positionals.map((path) => Deno.realPathSync(path)),
   };
 }
 
 const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);
 
-async function measureVersion({ rounds, others }: Settings): Promise<number> {
-  const subjects = [
-    { name: "the host's glibc", file: OWN, libc: "" },
-    { name: "the bundled glibc", file: OWN, libc: "bundled" },
-    ...others.map((file) => ({ name: file, file, libc: "" })),
-  ].map((subject) => ({ ...subject, times: [] as number[] }));
+interface Subject {
+  readonly name: string;
+  readonly file: string;
+  readonly words: string;
+  readonly libc?: string;
+}
+
+function versionSubjects({ others }: Settings): Subject[] {
+  return [
+    { name: "the host's glibc", file: OWN, words: "version" },
+    { name: "the bundled glibc", file: OWN, words: "version", libc: "bundled" },
+    ...others.map((file) => ({ name: file, file, words: "version" })),
+  ];
+}
+
+function commandSubjects({ others }: Settings): Subject[] {
+  return COMMANDS.flatMap((words) =>
+    [OWN, ...others].map((file) => ({ name: `${basename(file)} "${words}"`, file, words }))
+  );
+}
+
+async function measure(all: readonly Subject[], rounds: number): Promise<number> {
+  const subjects = all.map((subject) => ({ ...subject, times: [] as number[] }));
   for (let round = 0; round < rounds; round++) {
-    for (const { file, libc, times } of subjects) {
+    for (const { file, words, libc = "", times } of subjects) {
       const env = { BASCULE_LIBC: libc, LC_ALL: "C" };
-      const seconds = await outputOf(["bash", "-c", TIMED, file], "bash", { env });
+      const seconds = await outputOf(["bash", "-c", TIMED, file, ...words.split(" ")], "bash", {
+        env,
+      });
       times.push(1000 * sum(seconds.split(" ").map(Number)));
     }
   }
@@ -60,7 +98,8 @@ async function measureVersion({ rounds, others }: Settings): Promise<number> {
 }
 
 function main(how: Settings): Promise<number> {
-  if (!how.agents) return measureVersion(how);
+  if (how.commands) return measure(commandSubjects(how), how.rounds);
+  if (!how.agents) return measure(versionSubjects(how), how.rounds);
   return inNamespaces(() => measureStarts([OWN, ...how.others], how.rounds));
 }
 
