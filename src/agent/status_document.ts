@@ -261,12 +261,24 @@ function groupStatus(
     ...(strays.length > 0 && { strays }),
     ...groups.strayWarnings?.(name),
     ...(group.oldFile.length > 0 && { oldFile: group.oldFile }),
-    ...(Object.keys(group.unready).length > 0 &&
-      { unready: group.unready, unreadyCauses: group.unreadyCauses }),
+    ...(Object.keys(group.unready).length > 0 && unreadyStatus(group)),
     ...(promotion && { promotion }),
     ...(settings && missesHangs(settings) && { missesHangs: true }),
     why: { action, ...(to !== undefined && { to }), ...why },
     candidates: candidates.map((candidate) => ({ ...candidate, of: ping.length })),
+  };
+}
+
+/** The released values of `unreadyCauses` do not include `diagnosed`. */
+function unreadyStatus(
+  { unready, unreadyCauses }: GroupView,
+): Pick<GroupStatus, "unready" | "unreadyCauses" | "unreadyPublic"> {
+  const diagnosed = Object.keys(unready).filter((node) => unreadyCauses[node] === "diagnosed");
+  const unknown = Object.fromEntries(diagnosed.map((node) => [node, "unknown" as const]));
+  return {
+    unready,
+    unreadyCauses: { ...unreadyCauses, ...unknown },
+    ...(diagnosed.length > 0 && { unreadyPublic: diagnosed }),
   };
 }
 

@@ -45,6 +45,8 @@ const CAUSES = [
   "firmware-unsaved",
   // The prerequisites of a group have never been tested to the end.
   "unanswered",
+  // The agent has found that one of them is missing, and its text quotes no program.
+  "diagnosed",
 ] as const;
 
 /** Why something has failed. */
@@ -56,14 +58,32 @@ export interface Fault {
   readonly text: string;
 }
 
+interface FaultOptions extends ErrorOptions {
+  readonly fault?: Cause;
+  readonly isPublic?: boolean;
+}
+
+/**
+ * The options of an error whose message the status port may show. It must consist of the agent's words,
+ * names and paths, and must quote neither a program, nor its arguments, nor another error.
+ */
+export const PUBLIC: FaultOptions = { isPublic: true };
+
 /** An error that may know its cause. `Error.cause` is the underlying error instead. */
 export class FaultError extends Error {
   readonly fault: Cause;
+  readonly isPublic: boolean;
 
-  constructor(message: string, options: ErrorOptions & { readonly fault?: Cause } = {}) {
+  constructor(message: string, options: FaultOptions = {}) {
     super(message, options);
     this.fault = options.fault ?? "unknown";
+    this.isPublic = options.isPublic ?? false;
   }
+}
+
+/** Whether an error was created with {@linkcode PUBLIC}. */
+export function isPublicError(error: unknown): boolean {
+  return error instanceof FaultError && error.isPublic;
 }
 
 /** Accepts a cause from another agent, which may be newer than this one. */

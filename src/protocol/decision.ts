@@ -26,4 +26,6 @@ export interface Reason {
   readonly rule: Rule;
   readonly text: string;
   readonly known: Readonly<Record<string, string | number | boolean>>;
+  /** See `LogEvent.public`. */
+  readonly public?: boolean;
 }

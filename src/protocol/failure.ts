@@ -21,6 +21,8 @@ export interface FailureFacts {
   readonly symptom?: string;
   /** The lines of the resource's output or journal that probably show the cause. */
   readonly output?: readonly string[];
+  /** Set if the reasons quote no program, so that the status port may show them. 0.6.0 never sets it. */
+  readonly public?: boolean;
   /**
    * How the node may retry the group if no other node can run it. `soon` and `late` keep the volumes
    * running, and `late` means that a retry is costly. If this is absent, the group must stop first.

@@ -472,6 +472,8 @@ export interface LogEvent {
    * displace all others from the event log.
    */
   readonly fleeting?: true;
+  /** Set if neither the text nor the facts quote a program, so that the status port may show them. */
+  readonly public?: boolean;
   readonly timing?: OutageTiming;
 }
 

@@ -1,4 +1,5 @@
 /** Phrases that several messages of the cluster core share. */
+import { isInstance } from "../config/constraints/instances.ts";
 import type { Failure } from "./failure.ts";
 import type { GroupFailure, NodeIncarnation } from "./messages.ts";
 import type { OperatorCommand } from "./operator_command.ts";
@@ -15,6 +16,29 @@ export function failureText(
 ): string {
   const text = code === "unclean-stop" ? "the group did not stop cleanly" : reason;
   return cause === undefined ? text : `${cause}; then ${text}`;
+}
+
+/** Follows the name of a banned node. */
+export function banText(failure: GroupFailure): string {
+  const { count, againIn } = failure;
+  const times = count > 1 ? `${count} failures` : "a failure";
+  const again = againIn === undefined ? "" : `; the ban ends in ${Math.ceil(againIn / 1000)} s`;
+  return `is banned after ${times} (${failureText(failure)}${again})`;
+}
+
+/** States why each candidate cannot run a group. */
+export function noCandidateText(
+  group: string,
+  candidates: readonly { readonly node: string; readonly against: string | null }[],
+): string {
+  const problem = isInstance(group) ? "The instance cannot run" : "No node can run the group";
+  const all = candidates.map(({ node, against }) => `${node} ${against ?? "cannot take over yet"}`);
+  return `${problem}: ${all.join("; ")}`;
+}
+
+/** Follows {@linkcode noCandidateText} if a node is banned. */
+export function cleanupAdvice(group: string): string {
+  return `. Fix the cause, then run "bascule cleanup ${group}" to retry immediately`;
 }
 
 /** Completes the sentence "The group has …". */

@@ -126,6 +126,10 @@ export interface StopResult {
 export interface ResourceKind {
   /** Whether each start runs jobs, such as the migration of a database, that may be unsafe to repeat. */
   readonly runsJobs?: boolean;
+  /** Whether its operations start no process, so that the status port may show all its failures. */
+  readonly quotesNoProgram?: boolean;
+  /** If it runs a `health` command itself: whether that has passed since its start. */
+  readonly hasPassedHealth?: boolean;
   /** Whether its operations wait for systemd, whose stalls then extend their timeouts. */
   readonly usesSystemd?: boolean;
   /** Whether the agent reports its failures as events, so that a periodic check only runs `health`. */

@@ -90,6 +90,7 @@ export class Journal {
       ...(note.node !== undefined && note.node !== this.#node && { by: this.#node }),
       text: note.text,
       known: note.known,
+      ...(note.public && { public: true }),
       ...(note.timing && { timing: note.timing }),
     };
     this.#recent.push(entry);

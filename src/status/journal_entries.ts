@@ -19,6 +19,8 @@ export interface JournalEntry {
   readonly by?: string;
   readonly text: string;
   readonly known: LogEvent["known"];
+  /** Set if neither the text nor the facts quote a program. */
+  readonly public?: boolean;
   /** The logging node's measurement of an outage of the group. */
   readonly timing?: OutageTiming;
 }

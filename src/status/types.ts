@@ -308,6 +308,8 @@ export interface GroupStatus {
   /** The missing prerequisites by node, if any. Such a node would still try to start the group. */
   readonly unready?: Readonly<Record<string, string>>;
   readonly unreadyCauses?: Readonly<Record<string, Cause>>;
+  /** The nodes whose texts in `unready` quote no program. */
+  readonly unreadyPublic?: readonly string[];
   /** The forced promotion that the latest decision suggests as a last resort. */
   readonly promotion?: Promotion;
   /** The latest decision about the group, with its action, rule and facts. */
@@ -340,6 +342,8 @@ export interface DecisionStatus {
   readonly rule: string;
   readonly text: string;
   readonly known: Readonly<Record<string, string | number | boolean>>;
+  /** Set if neither the text nor the facts quote a program. */
+  readonly public?: boolean;
 }
 
 /** A node that may run the group. */

@@ -65,11 +65,11 @@ Deno.test("public status: the query of an endpoint is shown neither on the port 
 });
 
 Deno.test("the public events have only the facts that the dashboard uses", () => {
-  const known = { link: 1, file: "private" };
+  const known = { link: 1, silentForMs: 5, file: "private" };
   const event = { id: 1, time: "", level: "info", rule: "x", node: "a", text: "", known } as const;
   const log = { node: "a", sources: [], cursor: "", full: true };
   const { events } = publicLog({ ...log, events: [event, { ...event, group: "web" }] });
-  assert.deepEqual(events.map((each) => each.known), [{ link: 1 }, known]);
+  assert.deepEqual(events.map((each) => each.known), [{ link: 1, silentForMs: 5 }, known]);
 });
 
 function served(document: StatusDocument): StatusDocument {
@@ -80,11 +80,11 @@ function served(document: StatusDocument): StatusDocument {
 Deno.test("public status: a failure has its resource and exit code, but not the program's text", () => {
   const reason = "process:app did not start: it exited with code 7: hunter2\nhunter2";
   const output = ["hunter2 is wrong"];
-  const failure = { count: 1, reason, latest: reason, cause: reason, output };
+  const failure = { count: 1, reason, latest: reason, output };
   const own = { failure: "hunter2 (exit code 7 of start)", doubt: "hunter2", output };
   const findings = [{ code: "resource-unknown", name: "web", detail: reason, output }];
   const against = `is banned after a failure (${reason})`;
-  const text = `No node can run group web: node1 ${against}`;
+  const text = `No node can run the group: node1 ${against}`;
   const shown = served({
     ...HEALTHY,
     ...node({ node2: { findings, unfit: reason } }),
@@ -92,9 +92,9 @@ Deno.test("public status: a failure has its resource and exit code, but not the 
       state: "failed",
       reason: text,
       why: { action: "wait", rule: "no-candidate", text, known: { node1: against } },
-      candidates: [{ node: "node1", against, reaches: null, of: 0 }],
+      candidates: [{ node: "node1", against, objection: { code: "banned" }, reaches: null, of: 0 }],
       failed: { node1: reason },
-      failures: { node1: failure },
+      failures: { node1: failure, node2: { ...failure, cause: reason } },
       unready: { node2: reason },
       resources: [{ id: "process:app", kind: "process", state: "failed", ...own }],
     }),
@@ -105,9 +105,61 @@ Deno.test("public status: a failure has its resource and exit code, but not the 
   const [{ reason: decision, resources }] = shown.groups as [typeof shown.groups[0]];
   assert.equal(
     decision,
-    "No node can run group web: node1 is banned after a failure (exit code 7)",
+    "No node can run the group: node1 is banned after a failure (process:app did not start " +
+      '(exit code 7)). Fix the cause, then run "bascule cleanup web" to retry immediately',
   );
   assert.equal(resources[0]!.failure, "exit code 7");
+});
+
+// Breaks when the agent's diagnosis is withheld, or when it makes another node's text public.
+Deno.test("public status: only the texts that their nodes have marked are shown whole", () => {
+  const own = "ip:192.0.2.3/24 did not start: no interface of node1 has an address in the network";
+  const quoted = `${own}: hunter2`;
+  const text = `The group has failed (${quoted}). All other nodes are banned`;
+  const shown = served({
+    ...HEALTHY,
+    ...group({
+      state: "failed",
+      reason: text,
+      why: { action: "none", rule: "retrying", text, known: { owner: "node2" } },
+      failed: { node1: own, node2: quoted },
+      failures: {
+        node1: { count: 1, reason: own, public: true, output: ["hunter2"] },
+        node2: { count: 1, reason: quoted },
+      },
+      unready: { node1: own, node2: quoted },
+      unreadyPublic: ["node1"],
+      resources: [{
+        id: "ip:192.0.2.3/24",
+        kind: "ip",
+        state: "failed",
+        failure: own,
+        public: true,
+      }],
+    }),
+  });
+  assert.doesNotMatch(JSON.stringify(shown), /hunter2/);
+  const { failed, unready, reason, resources } = shown.groups[0]!;
+  const masked = "ip:192.0.2.3/24 did not start (details are shown only on the nodes)";
+  assert.deepEqual([failed, unready], Array(2).fill({ node1: own, node2: masked }));
+  assert.equal(resources[0]!.failure, own);
+  assert.ok(reason!.startsWith(`The group has failed (${masked}). All other nodes are banned or`));
+
+  const event = {
+    id: 1,
+    time: "",
+    level: "error",
+    node: "a",
+    group: "web",
+    rule: "failed",
+  } as const;
+  const marked = { ...event, text: own, known: { reason: own }, public: true };
+  const log = { node: "a", sources: [], cursor: "", full: true };
+  const { events } = publicLog({ ...log, events: [marked, { ...marked, public: false }] });
+  assert.deepEqual(events.map(({ text, known }) => [text, known.reason]), [[own, own], [
+    masked,
+    masked,
+  ]]);
 });
 
 // Breaks when the health needs a field that is not public, or a harmless text is withheld.

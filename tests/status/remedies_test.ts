@@ -138,9 +138,8 @@ Deno.test("after the loss of both disks, only the replica with data is offered f
       volumes: [{ name: "data", replicas: nodes }],
       record: { volumes: { data: { upToDate } } },
     } as unknown as Parameters<typeof explainNoCandidate>[0];
-    return commands(
-      group({ state: "unknown", owner: null, ...explainNoCandidate(input, []) }),
-    );
+    const { promotion } = explainNoCandidate(input, [], "no-candidate");
+    return commands(group({ state: "unknown", owner: null, ...(promotion && { promotion }) }));
   };
   assert.deepEqual(offered("lost-1", "lost-2"), ["node2: bascule volume promote data --force"]);
   assert.deepEqual(offered("new-node1", "lost-2"), []);

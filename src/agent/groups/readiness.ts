@@ -134,14 +134,15 @@ export class ReadinessWatch {
     let fault: Fault | null = null;
     let untested: Fault | null = null;
     let unanswered: string | undefined;
-    for await (const { check, outcome, text } of runChecks(checks, "agent")) {
+    for await (const { check, outcome, text, isPublic } of runChecks(checks, "agent")) {
       const key = `${group.name} ${check.about ?? ""}${check.name}`;
       if (outcome === "unknown") {
         unanswered ??= text;
         if (!this.#answers.has(key)) untested ??= { text, cause: "unanswered" };
         fault = this.#answers.get(key) ?? null;
       } else {
-        fault = outcome === "passed" ? null : { text, cause: check.cause ?? "unknown" };
+        const cause = check.cause ?? (isPublic ? "diagnosed" : "unknown");
+        fault = outcome === "passed" ? null : { text, cause };
         if (config === this.#config) this.#answers.set(key, fault);
       }
       if (fault !== null) break;
@@ -196,7 +197,8 @@ export class ReadinessWatch {
       this.#missing.set(group, fault);
       const verb = fault.cause === "unanswered" ? "might" : "would";
       const text = `a start on ${this.#node} ${verb} fail: ${fault.text}`;
-      this.#ports.note({ ...about, level: "warning", rule: "unready", text });
+      const isPublic = fault.cause === "diagnosed" && { public: true };
+      this.#ports.note({ ...about, ...isPublic, level: "warning", rule: "unready", text });
     }
     this.#announce();
   }

@@ -124,7 +124,8 @@ function updateDecision(state: ClusterState, group: Group): Decision {
       : ["no-candidate", "retrying", "config-differs"].includes(why.rule)
       ? "warning"
       : "debug";
-    logEvent(state, level, why.rule, why.text, why.known, { group: group.config.name });
+    const about = { group: group.config.name, ...(why.public && { public: true }) };
+    logEvent(state, level, why.rule, why.text, why.known, about);
     if (action === "take") warnOfLoss(state, group);
     // The next start on this node ends an outage, so it is not announced as a switchover.
     const isDown = why.rule === "no-candidate" || why.rule === "retrying";

@@ -5,9 +5,10 @@ import type { GroupConfig } from "../../config/types.ts";
 import type { NodeFacts, OwnershipInput } from "./input.ts";
 import { ineligibilityByVolumes } from "./record_volumes.ts";
 import { POWER_RISK } from "../../protocol/power.ts";
-import { failureText, SEE_HEALTH } from "../../protocol/wording.ts";
+import { banText, cleanupAdvice, noCandidateText, SEE_HEALTH } from "../../protocol/wording.ts";
 import { scoreOf } from "../../config/constraints/check_results.ts";
-import { isInstance } from "../../config/constraints/instances.ts";
+import type { Rule } from "../../explanations/rules.ts";
+import type { Decision, Reason } from "../../protocol/decision.ts";
 
 /** The reason why a node that is not yet in the list of voters cannot run a group. */
 export const JOINING = "has not joined the voters yet";
@@ -155,12 +156,7 @@ function objectionToNode(facts: NodeFacts): Ineligibility | null {
     );
   }
   if (facts.conflict !== undefined) return because("conflict", facts.conflict);
-  if (facts.failed !== null) {
-    const { count, againIn } = facts.failed;
-    const times = count > 1 ? `${count} failures` : "a failure";
-    const again = againIn === undefined ? "" : `; the ban ends in ${Math.ceil(againIn / 1000)} s`;
-    return because("banned", `is banned after ${times} (${failureText(facts.failed)}${again})`);
-  }
+  if (facts.failed !== null) return because("banned", banText(facts.failed));
   const { failed, pending } = facts.rating;
   if (failed !== undefined) {
     const against = `fails the required check ${failed}`;
@@ -182,24 +178,27 @@ interface Advice {
   readonly promotion?: Promotion;
 }
 
-/**
- * Builds the message that explains why no candidate can run the group, with a remedy if one exists.
- */
+/** The decision that explains why no candidate can run the group, with a remedy if one exists. */
 export function explainNoCandidate(
   input: OwnershipInput,
   ranked: readonly RankedCandidate[],
-): Advice {
+  rule: Rule,
+  known: Reason["known"] = {},
+): Decision {
   const { group, nodes } = input;
-  const against = ranked.map(({ node, against }) => `${node} ${against ?? "cannot take over yet"}`);
   const failed = nodes.some(({ node, failed }) =>
     failed !== null && group.candidates.includes(node)
   );
-  const way: Advice = failed
-    ? { text: `. Fix the cause, then run "bascule cleanup ${group.name}" to retry immediately` }
+  const { text: advice, ...way }: Advice = failed
+    ? { text: cleanupAdvice(group.name) }
     : remedyForReplacedDisks(input) ?? remedyForUnfilledVolume(input) ??
       remedyForLostReplica(input);
-  const problem = isInstance(group.name) ? "The instance cannot run" : "No node can run the group";
-  return { ...way, text: `${problem}: ${against.join("; ")}${way.text}` };
+  const text = noCandidateText(group.name, ranked) + advice;
+  // These are the only texts that the nodes contribute.
+  const isPublic = nodes.every(({ failed, unfit }) =>
+    unfit === undefined && (failed === null || failed.public)
+  );
+  return { action: "wait", why: { rule, text, known, ...(isPublic && { public: true }) }, ...way };
 }
 
 /** If every replica of a volume was created again, the record waits for replicas that are gone. */

@@ -306,8 +306,7 @@ function decideByRank(input: OwnershipInput, record: GroupRecord): Decision {
   const first = takers[0];
   if (first === undefined) {
     const rule = isInstance(input.group.name) ? "instance-waits" : "no-candidate";
-    const { text, ...advice } = explainNoCandidate(input, ranked);
-    return { ...wait(rule, text, known), ...advice };
+    return explainNoCandidate(input, ranked, rule, known);
   }
   const rank = takers.indexOf(self.node);
   if (rank < 0) {

@@ -57,10 +57,9 @@ export function firstTake(input: OwnershipInput): Decision {
     .filter(({ volumes }) => volumes.length < input.volumes.length);
   const takers = [...able, ...plans.map(({ source }) => source)];
   if (takers.length === 0) {
-    const { text, ...advice } = ranked.every(({ against }) => against !== null)
-      ? explainNoCandidate(input, ranked)
-      : { text: "No node that can run the group has the data of all its volumes" };
-    return { ...wait("no-candidate", text), ...advice };
+    return ranked.every(({ against }) => against !== null)
+      ? explainNoCandidate(input, ranked, "no-candidate")
+      : wait("no-candidate", "No node that can run the group has the data of all its volumes");
   }
   return waitForTurn(input, takers) ?? take(input, takers, plans);
 }

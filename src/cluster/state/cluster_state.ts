@@ -317,7 +317,7 @@ export function logEvent(
   rule: Rule,
   text: string,
   known: LogEvent["known"],
-  about: { readonly group?: string; readonly node?: string } = {},
+  about: Pick<LogEvent, "group" | "node" | "public"> = {},
 ): void {
   emit(state, { type: "note", note: { level, rule, ...about, text, known } });
 }

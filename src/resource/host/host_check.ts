@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { Cause } from "../../base/causes.ts";
+import { type Cause, isPublicError } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { pause, withTimeout } from "../../os/process/timers.ts";
 
@@ -42,8 +42,8 @@ export interface Needs {
   readonly passed?: HostCheck;
 }
 
-/** A message, with the enabled unit that causes it if `apply` can disable that unit. */
-export type Found = string | { readonly text: string; readonly enabledUnit: string };
+/** A message, with what else is known about it. */
+export type Found = string | Pick<CheckResult, "text" | "enabledUnit" | "isPublic">;
 
 /** One row of the table. */
 export interface HostCheck {
@@ -69,7 +69,10 @@ export interface CheckResult {
   readonly outcome: "passed" | "fault" | "advice" | "unknown";
   /** Empty if the check has passed. */
   readonly text: string;
+  /** The enabled unit that causes the finding, if `apply` can disable that unit. */
   readonly enabledUnit?: string;
+  /** Whether the text quotes no program. */
+  readonly isPublic?: boolean;
 }
 
 /** Runs the rows that are permitted in a place, in their order. A caller may stop at any result. */
@@ -100,7 +103,10 @@ export function textsOf(
 
 /** For a check that rejects with its finding, as a start does. */
 export function orRejection(run: HostCheck["run"]): HostCheck["run"] {
-  return (signal) => Promise.try(run, signal).catch((error) => [errorMessage(error)]);
+  return (signal) =>
+    Promise.try(run, signal).catch((error) => [
+      { text: errorMessage(error), isPublic: isPublicError(error) },
+    ]);
 }
 
 async function resultsOf(check: HostCheck, meaning: "fault" | "advice"): Promise<CheckResult[]> {

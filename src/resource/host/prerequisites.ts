@@ -1,4 +1,6 @@
 /** Checks the prerequisites of a group on this machine, as far as possible without starting it. */
+import { FaultError, PUBLIC } from "../../base/causes.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { KIND_TRAITS, providesVolume } from "../../config/constraints/kind_traits.ts";
 import type { Config, ResourceConfig } from "../../config/types.ts";
 import type { ResourceContext } from "../kind.ts";
@@ -76,7 +78,10 @@ export function startCheck(
       const mounts = [...before, resource].flatMap((one) => one.kind === "mount" ? [one.path] : []);
       const context = { ...idleContext(node), ...known, mounts };
       await checkValueFiles(valueFilesOf(resource), mounts);
-      await createResource(resource, context).preflight(before, signal);
+      const kind = createResource(resource, context);
+      await Promise.try(() => kind.preflight(before, signal)).catch((error) => {
+        throw kind.quotesNoProgram ? new FaultError(errorMessage(error), PUBLIC) : error;
+      });
       return [];
     }),
   };

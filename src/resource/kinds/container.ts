@@ -1,5 +1,6 @@
 /** The `container` resource: a Podman or Docker container. */
 
+import { PUBLIC } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { healthWaitOf } from "../../config/constraints/resource_times.ts";
 import type { ContainerResource } from "../../config/types.ts";
@@ -236,7 +237,7 @@ export class ContainerKind implements ResourceKind {
       throw signal.aborted ? error : new MissingPrerequisite(error.message);
     });
     const why = whyUnfit(this.#config, state);
-    if (why !== null) throw new MissingPrerequisite(why);
+    if (why !== null) throw new MissingPrerequisite(why, PUBLIC);
     return state!;
   }
 

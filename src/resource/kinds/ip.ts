@@ -50,6 +50,7 @@ const WITH_MAC = { metric: 65_535, announceInterval: 30_000 } as const;
  * that found the address in use releases the group too. On the loopback nothing is probed or announced.
  */
 export class IpKind implements ResourceKind {
+  readonly quotesNoProgram = true;
   readonly #config: IpResource;
   #context: ResourceContext;
   #interface: NetworkInterface | null = null;

@@ -37,6 +37,7 @@ const HEALTH_INTERVALS = { first: 20, most: 250 } as const;
  * started.
  */
 export class ProcessKind implements ResourceKind {
+  hasPassedHealth = false;
   readonly #config: ProcessResource;
   readonly #context: ResourceContext;
   readonly #pidFile: PidFile;
@@ -58,6 +59,7 @@ export class ProcessKind implements ResourceKind {
   }
 
   async start(signal: AbortSignal): Promise<void> {
+    this.hasPassedHealth = false;
     this.#adopt();
     const identity = this.#child?.identity;
     const isNew = identity === undefined || !isRunning(identity);
@@ -192,6 +194,7 @@ export class ProcessKind implements ResourceKind {
         ...(user !== undefined && { user }),
         onLine: (line) => this.#context.log("debug", `${id} health: ${line}`),
       }, signal);
+      this.hasPassedHealth ||= code === 0;
       return code === 0 ? null : text;
     } catch (error) {
       return errorMessage(error);

@@ -19,6 +19,7 @@ const ATTEMPTS = { count: 10, spacing: 100 } as const;
 
 /** IPv4 routes have no lifetime, so the guard removes the route if the agent cannot. */
 export class RouteKind implements ResourceKind {
+  readonly quotesNoProgram = true;
   #config: RouteResource;
   readonly #context: ResourceContext;
   #isStarted = false;

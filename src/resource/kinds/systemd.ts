@@ -1,5 +1,6 @@
 /** The `systemd` resource: a systemd unit. */
 
+import { FaultError, PUBLIC } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { SystemdResource } from "../../config/types.ts";
 import type { ProcessIdentity } from "../../os/process/process.ts";
@@ -44,7 +45,7 @@ export class SystemdKind implements ResourceKind {
   async preflight(_before: Earlier, signal: AbortSignal): Promise<void> {
     const { unit } = this.#config;
     const why = whyNoUnit(unit, (await showUnit(unit, signal)).LoadState);
-    if (why !== null) throw new Error(why);
+    if (why !== null) throw new FaultError(why, PUBLIC);
   }
 
   inherit(): void {

@@ -1,4 +1,5 @@
 /** Checks the prerequisites of a mount: the mount point and the device. */
+import { FaultError, PUBLIC } from "../../base/causes.ts";
 import type { MountResource } from "../../config/types.ts";
 import { runCommand } from "../process/child.ts";
 import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
@@ -7,12 +8,14 @@ import { MissingPrerequisite } from "../process/prerequisite_watch.ts";
 export async function checkMountPoint(path: string): Promise<void> {
   try {
     const real = await Deno.realPath(path);
-    if (real !== path) throw new Error(`${path} resolves to ${real}. Use ${real} as the path`);
-    if (!(await Deno.stat(path)).isDirectory) throw new Error(`${path} is not a directory`);
+    if (real !== path) throw new FaultError(whyNotReal(path, real, "path"), PUBLIC);
+    const { isDirectory } = await Deno.stat(path);
+    if (!isDirectory) throw new FaultError(`${path} is not a directory`, PUBLIC);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new MissingPrerequisite(
       `directory ${path} does not exist. Create it with "mkdir -p ${path}"`,
+      PUBLIC,
     );
   }
 }
@@ -26,12 +29,13 @@ export function whyOccupied(source: string, path: string): string {
 export async function checkBlockDevice(device: string, node: string): Promise<void> {
   try {
     const info = await Deno.stat(device);
-    if (!info.isBlockDevice) throw new Error(whyNoBlockDevice(device, info));
+    if (!info.isBlockDevice) throw new FaultError(whyNoBlockDevice(device, info), PUBLIC);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new MissingPrerequisite(
       `device ${device} does not exist on ${node}. Check with "lsblk", and correct the ` +
         "device setting",
+      PUBLIC,
     );
   }
 }
@@ -51,6 +55,7 @@ export function stillInUse(device: string, node: string): MissingPrerequisite {
   return new MissingPrerequisite(
     `${device} is still in use on ${node}, for example by a file system that was unmounted ` +
       "lazily or is mounted in a container. Stop the processes that use it",
+    PUBLIC,
   );
 }
 
@@ -66,10 +71,10 @@ export function whyNoBlockDevice(device: string, { isDirectory }: Deno.FileInfo)
 export async function checkBindPath(path: string, role: "mount point" | "source"): Promise<void> {
   try {
     const real = await Deno.realPath(path);
-    if (real !== path) throw new Error(whyNotReal(path, real, role));
+    if (real !== path) throw new FaultError(whyNotReal(path, real, role), PUBLIC);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new MissingPrerequisite(whyNotReal(path, undefined, role));
+    throw new MissingPrerequisite(whyNotReal(path, undefined, role), PUBLIC);
   }
 }
 

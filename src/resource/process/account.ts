@@ -1,5 +1,6 @@
 /** Looks up the account that a process runs under. */
 
+import { PUBLIC } from "../../base/causes.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { launcherProgram } from "./launcher.ts";
 import { MissingPrerequisite } from "./prerequisite_watch.ts";
@@ -24,6 +25,7 @@ export async function findAccount(user: string): Promise<Account> {
   if (named !== undefined) return named;
   throw new MissingPrerequisite(
     `user ${user} does not exist. Create the user or change the user setting`,
+    PUBLIC,
   );
 }
 
@@ -76,6 +78,7 @@ export async function findGroup(group: string): Promise<number> {
   if (gid !== undefined && /^\d+$/.test(gid)) return Number(gid);
   throw new MissingPrerequisite(
     `group ${group} does not exist. Create the group or change the group setting`,
+    PUBLIC,
   );
 }
 

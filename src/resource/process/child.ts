@@ -1,5 +1,6 @@
 /** Runs the agent's child processes, each in its own process group, and reads their output. */
 
+import { FaultError } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { spawnOrdinary } from "../../os/process/scheduling.ts";
 import { signalText } from "../../config/values/signals.ts";
@@ -23,7 +24,7 @@ import { forEachLine } from "./output/lines.ts";
 import { makeOutlet, type Outlet, type OutletPlace } from "./output/outlet.ts";
 import { commandUnderPolicy } from "./own_tools.ts";
 import { endGroup, POLL_MS } from "./process_group.ts";
-import { locateProgram, ProgramNotFound } from "./program.ts";
+import { isLookupFailure, isPublicName, locateProgram, ProgramNotFound } from "./program.ts";
 import { programOf, type Reaped, startReaper } from "./reaper.ts";
 import { SETSID, startSession } from "./session.ts";
 import { runningMs } from "../../os/process/running_time.ts";
@@ -257,7 +258,7 @@ async function launch(options: ChildOptions, output?: number): Promise<Deno.Chil
     removeOomProtection(process.pid);
     return process;
   } catch (error) {
-    throw new Error(cannotRun(program, options.directory, error), { cause: error });
+    throw cannotRun(program, options.directory, error);
   }
 }
 
@@ -280,7 +281,7 @@ async function rejectUnstarted({ command, environment, directory }: ChildOptions
   try {
     await locateProgram(program, environment["PATH"] ?? Deno.env.get("PATH") ?? "", directory);
   } catch (error) {
-    throw new Error(cannotRun(program, directory, error), { cause: error });
+    throw cannotRun(program, directory, error);
   }
   throw new Error("the system cannot create another process");
 }
@@ -380,7 +381,13 @@ async function feed(stdin: WritableStream<Uint8Array>, input: string): Promise<v
   }
 }
 
-function cannotRun(program: string, directory: string | undefined, error: unknown): string {
+function cannotRun(program: string, directory: string | undefined, cause: unknown): Error {
+  // Another error may quote an argument or a variable that the system has refused.
+  const isPublic = isLookupFailure(cause) && isPublicName(program);
+  return new FaultError(whyNotRunnable(program, directory, cause), { cause, isPublic });
+}
+
+function whyNotRunnable(program: string, directory: string | undefined, error: unknown): string {
   const where = directory === undefined ? "" : ` in ${directory}`;
   if (error instanceof Deno.errors.NotFound || error instanceof ProgramNotFound) {
     return `${program} cannot be run${where}: no such program or directory. Install it or correct ` +

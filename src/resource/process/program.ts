@@ -20,6 +20,11 @@ export function isAbsence(error: unknown): boolean {
   return error instanceof Error && isLookupFailure(error.cause);
 }
 
+/** Whether the status port may name a program. A name with a blank may include its arguments by mistake. */
+export function isPublicName(program: string): boolean {
+  return !/\s/.test(program);
+}
+
 /** A command line and its working directory. */
 interface Runnable {
   readonly command: readonly string[];

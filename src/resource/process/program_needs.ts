@@ -1,11 +1,12 @@
 /** Checks in advance whether the programs of a resource can be run on this machine. */
+import { FaultError, PUBLIC } from "../../base/causes.ts";
 import { resolve } from "node:path";
 import { hasErrorCode } from "../../base/errors.ts";
 import type { CommandResource } from "../../config/types.ts";
 import { ignoreMissing } from "../../os/best_effort.ts";
 import { type Earlier, mayAppear, mayBringAnything } from "../preflight.ts";
 import { findAccount } from "./account.ts";
-import { isLookupFailure, locateProgram, ProgramNotFound } from "./program.ts";
+import { isLookupFailure, isPublicName, locateProgram, ProgramNotFound } from "./program.ts";
 
 type Commands = readonly (readonly string[] | undefined)[];
 type Setting = Pick<CommandResource, "user" | "directory" | "environment">;
@@ -55,17 +56,19 @@ export async function checkPrograms(
       // The user who runs `check` may have no access to the service's directory.
       if (hasErrorCode(error, "EACCES")) return;
       ignoreMissing(error);
-      throw new Error(`the directory ${directory} does not exist. Create it or correct its path`);
+      const text = `the directory ${directory} does not exist. Create it or correct its path`;
+      throw new FaultError(text, PUBLIC);
     });
   }
   const missing = await missingPrograms(commands, before, setting);
-  if (missing.length > 0) throw new Error(missing.join("; "));
+  const isPublic = commands.every((command) => isPublicName(command?.[0] ?? ""));
+  if (missing.length > 0) throw new FaultError(missing.join("; "), { isPublic });
 }
 
 /** Rejects if a script that a package provides is missing. `noun` names it in the message. */
 export async function checkInstalled(noun: string, path: string): Promise<void> {
   const flaw = await whyNotInstalled(noun, path);
-  if (flaw !== null) throw new Error(flaw);
+  if (flaw !== null) throw new FaultError(flaw, { isPublic: isPublicName(path) });
 }
 
 /** Returns the message of {@linkcode checkInstalled}, or null if the script can be run. */

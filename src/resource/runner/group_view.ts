@@ -1,9 +1,9 @@
 /** Summarizes the state of a runner for the parts of the agent that follow it. */
 import type { GroupConfig } from "../../config/types.ts";
 import { shownCaveat } from "../caveat.ts";
-import type { GroupFlushes } from "../flush/group_flushes.ts";
 import type { Member } from "../kind.ts";
 import type { Evidence } from "./evidence.ts";
+import type { Operations } from "./operations.ts";
 import type { Runner } from "./runner.ts";
 import type { ResourceState, ResourceStatus } from "./runner_types.ts";
 
@@ -33,13 +33,15 @@ export function statusesOf(
   members: readonly Member[],
   runner: Runner,
   evidence: Evidence,
-  flushes: GroupFlushes,
+  { flushes, health }: Pick<Operations, "flushes" | "health">,
 ): ResourceStatus[] {
-  return members.map(({ config: { id, kind }, kind: resource }, index) => {
+  return members.map((member, index) => {
+    const { config: { id, kind }, kind: resource } = member;
     const status = runner.status(index);
     const unflushed = flushes.problemOf(resource);
     const known = { ...resource.caveat?.(), ...(unflushed !== undefined && { unflushed }) };
     const caveat = shownCaveat(known, status.state === "running");
-    return { id, kind, ...status, ...caveat, ...(status.failure && evidence.output(id)) };
+    const test = status.state === "running" && health.hasPassed(member) && { healthPassed: true };
+    return { id, kind, ...status, ...caveat, ...test, ...(status.failure && evidence.output(id)) };
   });
 }

@@ -73,6 +73,11 @@ export class HealthChecks {
     return tally;
   }
 
+  /** Whether the `health` test of a resource has passed since its start. */
+  hasPassed({ kind }: Member): boolean {
+    return kind.hasPassedHealth === true || this.#tallies.get(kind)?.tally.hasPassed === true;
+  }
+
   /** Resolves to a mount point of the group that does not complete a write in time, if there is one. */
   stalledStorage(): Promise<string | undefined> {
     const own = this.#ports.members().map(({ config }) => config);

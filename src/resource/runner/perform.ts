@@ -1,6 +1,6 @@
 /** Performs one operation of the runner on a real resource. */
 import type { Evidence } from "./evidence.ts";
-import { causeOf } from "../../base/causes.ts";
+import { causeOf, isPublicError } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { ResourceBase } from "../../config/types.ts";
 import type { GroupGuard } from "../guard/group_guard.ts";
@@ -56,11 +56,14 @@ export async function perform(
   using _extensions = action === "start" && resource.isStartExtended
     ? watchExtensions(timeout, (it) => resource.isStartExtended!(it), extend)
     : null;
+  // The checks before a start also ask the other resources, which may run programs.
+  let isInResource = false;
   try {
     switch (action) {
       case "start":
         if (!onlyAdopts) evidence.forget(config.id);
         if (checks !== null) await checks;
+        isInResource = true;
         if (onlyAdopts) {
           const found = await checkHealth(performer, signal);
           if (found.failure !== undefined) return found;
@@ -84,7 +87,9 @@ export async function perform(
       lacks.started(resource, error);
       evidence.startFailed(config.id, causeOf(error));
     }
-    return { failure: maskSecrets(errorMessage(error), config) };
+    const isOwn = isInResource && resource.quotesNoProgram === true;
+    const isPublic = isOwn || isPublicError(error) || error === signal.reason;
+    return failureOf(errorMessage(error), config, isPublic);
   }
 }
 
@@ -94,5 +99,10 @@ async function checkHealth(
 ): Promise<Finished> {
   const { state, reason, hard = false, caveat } = await resource.monitor(signal);
   if (state === "running") return { ...(caveat && { caveat }) };
-  return { failure: maskSecrets(reason ?? `it is ${state}`, config), hard };
+  return { ...failureOf(reason ?? `it is ${state}`, config, resource.quotesNoProgram), hard };
+}
+
+function failureOf(text: string, config: ResourceBase, isPublic = false): Finished {
+  const failure = maskSecrets(text, config);
+  return { failure, ...(isPublic && { diagnosis: failure }) };
 }

@@ -60,6 +60,10 @@ export interface ResourceStatus extends Caveat {
   readonly recentRestarts?: number;
   /** With `failure`: the lines of its output or journal that probably show the cause. */
   readonly output?: readonly string[];
+  /** Set if it is running, and its `health` test has passed since its start. */
+  readonly healthPassed?: boolean;
+  /** Set if `failure` quotes no program. */
+  readonly public?: boolean;
 }
 
 /** The input events of the runner. */
@@ -96,6 +100,8 @@ export type RunnerEvent =
     readonly type: "finished";
     readonly operation: number;
     readonly failure?: string;
+    /** A text that quotes no program. It vouches for `failure` only if the two are equal. */
+    readonly diagnosis?: string;
     readonly unclean?: boolean;
     /** A restart in place cannot fix this failure. */
     readonly hard?: boolean;
@@ -284,4 +290,6 @@ export type RunnerEffect =
     readonly rule: Rule;
     readonly resource: number;
     readonly text: string;
+    /** For the event. It is set by `quotations.ts`. */
+    readonly flag?: { readonly public?: true };
   };

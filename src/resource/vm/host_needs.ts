@@ -1,4 +1,5 @@
 /** Checks in advance that this host has everything that libvirt needs to create a domain. */
+import { FaultError, PUBLIC } from "../../base/causes.ts";
 import type { XmlElement } from "@rgrove/parse-xml";
 import { type Earlier, mayAppear } from "../preflight.ts";
 import { isLookupFailure, locateProgram } from "../process/program.ts";
@@ -14,13 +15,14 @@ export async function checkHostNeeds(domain: XmlElement, before: Earlier): Promi
   for (const [path, problem] of neededPaths(domain)) {
     if (!path.startsWith("/") || await mayAppear(path, before)) continue;
     await Deno.stat(path).catch((error) => {
-      if (error instanceof Deno.errors.NotFound) throw new Error(problem);
+      if (error instanceof Deno.errors.NotFound) throw new FaultError(problem, PUBLIC);
     });
   }
   for (const program of emulatedTpm(domain) ? ["swtpm", "swtpm_setup"] : []) {
     await locateProgram(program, `${DAEMON_PATH}:${Deno.env.get("PATH")}`).catch((error) => {
       if (!isLookupFailure(error)) throw error;
-      throw new Error(`the guest's TPM needs ${program}. Install swtpm and swtpm-tools`);
+      const text = `the guest's TPM needs ${program}. Install swtpm and swtpm-tools`;
+      throw new FaultError(text, PUBLIC);
     });
   }
 }
@@ -31,7 +33,8 @@ export async function checkLibvirtNeeds(domain: XmlElement, signal: AbortSignal)
     const { network } = attributesOf(card, "source");
     if (card.attributes.type !== "network" || network === undefined) continue;
     if (/^Active: +yes/m.test(await virsh(["net-info", "--network", network], signal))) continue;
-    throw new Error(`the guest's network is not active. Run "virsh net-start ${network}"`);
+    const text = `the guest's network is not active. Run "virsh net-start ${network}"`;
+    throw new FaultError(text, PUBLIC);
   }
   const { secret } = attributesOf(domain, "devices", "tpm", "backend", "encryption");
   if (secret !== undefined) await virsh(["secret-dumpxml", "--secret", secret], signal);
@@ -40,7 +43,8 @@ export async function checkLibvirtNeeds(domain: XmlElement, signal: AbortSignal)
   const options = Object.entries({ virttype: domain.attributes.type, arch, machine })
     .flatMap(([name, value]) => value === undefined ? [] : [`--${name}=${value}`]);
   if ((await virsh(["domcapabilities", ...options], signal)).includes("<value>efi<")) return;
-  throw new Error("libvirt has no UEFI firmware for the guest. Install it, for example ovmf");
+  const text = "libvirt has no UEFI firmware for the guest. Install it, for example ovmf";
+  throw new FaultError(text, PUBLIC);
 }
 
 function neededPaths(domain: XmlElement): Map<string, string> {

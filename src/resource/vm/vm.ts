@@ -4,6 +4,7 @@
  * libvirt starts QEMU outside the group's cgroup. The domain is therefore created paused, and is
  * resumed only when the guard knows its process. A guest that has migrated is resumed in the same way.
  */
+import { isPublicError } from "../../base/causes.ts";
 import { errorMessage } from "../../base/errors.ts";
 import type { VmResource } from "../../config/types.ts";
 import { isRunning, type ProcessIdentity } from "../../os/process/process.ts";
@@ -246,7 +247,8 @@ export class VmKind implements ResourceKind {
     this.#refused = undefined;
     // At boot, the libvirt daemon may start later than the agent.
     await this.#checkHost(signal).catch((error) => {
-      throw signal.aborted ? error : new MissingPrerequisite(error.message);
+      const isPublic = isPublicError(error);
+      throw signal.aborted ? error : new MissingPrerequisite(error.message, { isPublic });
     });
     await checkDisks(this.#config, { ...this.#context, needsPools: true }, signal);
     await this.stop(signal, false);

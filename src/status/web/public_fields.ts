@@ -1,12 +1,12 @@
 /**
  * The fields of the status document that the status port may reveal. Any other field stays on the unix
  * socket, so a new field is private until it is added here. A field that can hold a password or the
- * text of a program belongs in `REDUCED_FIELDS`.
+ * text of a program belongs in `REDUCED_FIELDS`, unless `public_groups.ts` has reduced it.
  */
 import type { Finding } from "../../protocol/config_hints.ts";
+import type { ResourceStatus } from "../../resource/runner/runner_types.ts";
 import type { Problem } from "../health_types.ts";
-import type { CandidateStatus, DecisionStatus, GroupStatus } from "../types.ts";
-import { failureOnly, ownFindingText, ownRuleText, ownWords } from "./public_texts.ts";
+import { failureOnly, ownFindingText, ownWords } from "./public_texts.ts";
 
 const FINDING = "code name cause values";
 const ACKNOWLEDGEMENT = "problem reason by node at until";
@@ -63,23 +63,25 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "nodes.power.low": "*",
   "groups": "name missesHangs owner state movedTo epoch requiresFence " +
     "oldFile searching hiddenFiles hiddenMail missingGates " +
-    "instanceOf",
+    "instanceOf reason unreadyPublic",
   "groups.endpoint": "url address port state observers blind failure measuredMs downMs " +
     "availability outageCount",
   "groups.endpoint.more": "url address port",
   "groups.endpoint.outages": "at downMs ongoing",
-  "groups.evidence": "node at epoch",
+  "groups.evidence": "node at epoch healthPassed",
   "groups.evidence.mismatch": "epoch found unanswered reference expected",
-  "groups.resources": "id kind state restarts recentRestarts riskCause unreplicated",
-  "groups.failed": "",
+  "groups.resources": "id kind state restarts recentRestarts riskCause unreplicated public " +
+    "healthPassed",
+  "groups.failed": "*",
   "groups.failures": "",
-  "groups.failures.*": "count againIn retryIn servedFor lastTurn released code",
-  "groups.unready": "",
+  "groups.failures.*": "count againIn retryIn servedFor lastTurn released code public " +
+    "reason cause latest",
+  "groups.unready": "*",
   "groups.unreadyCauses": "*",
   "groups.promotion": "volume holders unusable",
-  "groups.why": "action to rule",
-  "groups.why.known": "",
-  "groups.candidates": "node lastResort reaches of penalty",
+  "groups.why": "action to rule text public",
+  "groups.why.known": "*",
+  "groups.candidates": "node lastResort reaches of penalty against",
   "groups.candidates.objection": "code check",
   "groups.checks": "name weight expect",
   "groups.ties": "placed partners rivals",
@@ -191,15 +193,13 @@ export const REDUCED_FIELDS: Readonly<Record<string, Readonly<Record<string, Red
   "nodes": { unfit: sentence },
   "nodes.findings": FINDING_TEXTS,
   "groups": {
-    reason: (text: string, { why }: GroupStatus) =>
-      why === undefined ? ownWords(text) : ownRuleText(why.rule, text),
     strays: (texts: string[]) => texts.map(ownWords),
     searchFailure: quotation,
   },
   "groups.evidence.mismatch": { output: noLines },
   "groups.resources": {
     output: noLines,
-    failure: quotation,
+    failure: (text: string, resource: ResourceStatus) => resource.public ? text : quotation(text),
     doubt: quotation,
     misdirected: quotation,
     unconfirmed: quotation,
@@ -208,15 +208,7 @@ export const REDUCED_FIELDS: Readonly<Record<string, Readonly<Record<string, Red
     unflushed: sentence,
     risk: sentence,
   },
-  "groups.failed": { "*": sentence },
-  "groups.failures.*": { cause: sentence, reason: sentence, latest: sentence, output: noLines },
-  "groups.unready": { "*": sentence },
-  "groups.why": { text: (text: string, { rule }: DecisionStatus) => ownRuleText(rule, text) },
-  "groups.why.known": { "*": sentence },
-  "groups.candidates": {
-    against: (text: string | null, { objection }: CandidateStatus) =>
-      objection?.code === "replica" || objection?.code === "old-file" ? text : sentence(text),
-  },
+  "groups.failures.*": { output: noLines },
   "volumes.backup": { failure: sentence },
   "volumes.offsite": { failure: sentence },
   "volumes.restoreTest": { failure: sentence },

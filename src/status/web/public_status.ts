@@ -5,20 +5,22 @@ import { healthOf } from "../health/health.ts";
 import type { MergedEvent, MergedLog } from "../timeline/types.ts";
 import type { ConfigStatus, StatusDocument } from "../types.ts";
 import { PUBLIC_FIELDS, REDUCED_FIELDS, type Reducer } from "./public_fields.ts";
-import { ownRuleText, ownWords } from "./public_texts.ts";
+import { withPublicFailures } from "./public_groups.ts";
+import { ownFacts, ownRuleText } from "./public_texts.ts";
 
 /** The permitted fields of an object. Each has its own fields, or a reducer, or null if it is plain. */
 type Fields = ReadonlyMap<string, Fields | Reducer | null>;
 
 const FIELDS = fieldsAt("");
 
-/** The dashboard shows the facts of a group's events. Of other events, it needs these for incidents. */
+/** The dashboard shows the facts of a group's events. Of other events, it needs the numbers and these. */
 const NODE_FACTS = ["link", "interface"];
 
 /** The permitted fields, without the values of the configuration, which may be passwords. */
 export function publicStatus(document: StatusDocument): StatusDocument {
   const { config } = document;
-  const reduced = config === undefined ? document : { ...document, config: keysOnly(config) };
+  const groups = document.groups.map(withPublicFailures);
+  const reduced = { ...document, groups, ...(config && { config: keysOnly(config) }) };
   return permitted(reduced, FIELDS) as StatusDocument;
 }
 
@@ -52,13 +54,14 @@ export function publicLog(log: MergedLog): MergedLog {
 
 function publicEvent(event: MergedEvent): MergedEvent {
   const { rule, group, text, known } = event;
-  const isShown = ([name]: [string, unknown]) => group !== undefined || NODE_FACTS.includes(name);
-  const facts = Object.entries(known).filter(isShown)
-    .map(([name, fact]) => [name, typeof fact === "string" ? ownWords(fact) : fact]);
+  const isShown = ([name, fact]: [string, unknown]) =>
+    group !== undefined || typeof fact === "number" || NODE_FACTS.includes(name);
+  const facts = Object.fromEntries(Object.entries(known).filter(isShown));
+  if (event.public) return { ...event, text: withoutQueries(text), known: facts };
   const shown = rule === "config-file"
     ? placeOnly(withoutChangedValues(text))
     : ownRuleText(rule, text);
-  return { ...event, text: withoutQueries(shown), known: Object.fromEntries(facts) };
+  return { ...event, text: withoutQueries(shown), known: ownFacts(facts) };
 }
 
 /** Removes the values from a change that an earlier release has logged with its secrets. */

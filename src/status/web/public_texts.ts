@@ -2,12 +2,14 @@
  * What the status port may show of a text. A program can print any secret, and its words reach the
  * agent's messages as free text, also from other releases and from stored events. The port therefore
  * shows only the agent's words before a quotation, and how the program has ended. A whole text is
- * shown only if its rule or code is listed here, so a new one is shortened until it is added.
+ * shown only if its author has marked it as `public`, or if its rule or code is listed here. The mark
+ * begins at an error with the option `PUBLIC`, and follows that error into failures and events.
  *
  * @module
  */
 import type { Code } from "../../explanations/problem_codes.ts";
 import { type Rule, RULES } from "../../explanations/rules.ts";
+import type { LogEvent } from "../../protocol/messages.ts";
 
 /** The rules whose texts quote no program, in any release. */
 // deno-fmt-ignore
@@ -63,6 +65,13 @@ export function ownRuleText(rule: string, text: string): string {
 /** The public part of the detail of a finding. */
 export function ownFindingText(code: string, detail: string): string {
   return OWN_FINDINGS.has(code) ? detail : ownWords(detail);
+}
+
+/** The public part of the facts of an event or a decision. */
+export function ownFacts(known: LogEvent["known"]): LogEvent["known"] {
+  const reduced = (fact: string | number | boolean) =>
+    typeof fact === "string" ? ownWords(fact) : fact;
+  return Object.fromEntries(Object.entries(known).map(([name, fact]) => [name, reduced(fact)]));
 }
 
 /** The public part of a text that begins with the agent's words. */

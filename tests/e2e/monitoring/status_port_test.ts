@@ -4,6 +4,8 @@ import { readTextOrEmpty } from "../../../src/os/best_effort.ts";
 import { identityOf, isRunning, parentOf } from "../../../src/os/process/process.ts";
 import { long } from "../../long.ts";
 import { releasedExecutable } from "../../released/releases.ts";
+import { Hosts, NEEDS } from "../../resource/vm/hosts.ts";
+import { assertWithoutMarker, MARKER, readingCommand } from "../../status/served.ts";
 import { type Cluster, withCluster } from "../cluster.ts";
 import { e2eTest, must, type Network } from "../network.ts";
 import type { Node } from "../node.ts";
@@ -163,9 +165,7 @@ long(e2eTest)("a status port that is taken is a problem, and one that hangs is r
     assert.doesNotMatch(witness.log, /status port failed/, "an idle process is kept");
   }));
 
-/** The configuration has it under harmless names, and every service prints it. */
-const MARKER = "k7-tangerine";
-const PATHS = ["", "page.json", "history.json", "v1/status", "metrics", "health", "health/volumes"];
+const DIAGNOSIS = "did not start: no interface of alpha has an address in the network";
 
 /** Adds a group for each way in which a service can fail, and returns their names. */
 function addFailingGroups({ network: { directory }, nodes, configuration }: Cluster): string[] {
@@ -194,6 +194,7 @@ function addFailingGroups({ network: { directory }, nodes, configuration }: Clus
     lsb: `kind = "lsb", script = "${init}"`,
     health: `kind = "process", name = "sick", command = ["sleep", "1000"], start_timeout = "3s", ` +
       `health = ["${fails}", "${MARKER}-4"]`,
+    address: 'kind = "ip", address = "203.0.113.9/24"',
   };
   const tables = Object.entries(resources)
     .map(([name, resource]) => `[groups.${name}]\nresources = [{ ${resource} }]\n`);
@@ -201,13 +202,12 @@ function addFailingGroups({ network: { directory }, nodes, configuration }: Clus
   return Object.keys(resources);
 }
 
-/** All that a node's port serves, including the status lines. */
+/** All that a node's port serves. It must not contain the marker. */
 async function everything({ network }: Cluster, node: Node, groups: string[]): Promise<string> {
-  const address = network.address(node.name, 0);
-  const script = `for path; do exec 3<>/dev/tcp/${address}/${PORT} && ` +
-    `printf 'GET /%s HTTP/1.0\\r\\nHost: ${address}\\r\\n\\r\\n' "$path" >&3 && cat <&3; done; :`;
-  const paths = [...PATHS, ...groups.map((name) => `health/groups/${name}`)];
-  return await must(network.on("client", ["bash", "-c", script, "bash", ...paths]));
+  const command = readingCommand(network.address(node.name, 0), PORT, groups);
+  const served = await must(network.on("client", command));
+  assertWithoutMarker(served);
+  return served;
 }
 
 // Breaks when a password that a service prints reaches the network, a report or a local user.
@@ -224,7 +224,6 @@ long(e2eTest)("the texts of services and the files of the last release become pr
     const assertWithheld = (node: Node, done: (served: string) => boolean | Promise<boolean>) =>
       cluster.until(`the port of ${node.name} shows the failures`, async () => {
         const served = await everything(cluster, node, groups);
-        assert.deepEqual(served.match(new RegExp(`.{0,120}${MARKER}`, "g")), null);
         const hasCodes = [41, 42, 43, 44].every((code) => served.includes(`(exit code ${code})`));
         return hasCodes && await done(served);
       });
@@ -236,6 +235,8 @@ long(e2eTest)("the texts of services and the files of the last release become pr
     alpha.executable = beta.executable = released;
     await cluster.start();
     await assertWithheld(witness, haveFailed);
+    // The last release does not state which of its texts quote a program.
+    assert.doesNotMatch(await everything(cluster, witness, groups), /no interface of/);
 
     const files = [configuration, alpha.disk, `${alpha.disk}.store`, alpha.state];
     await alpha.stop();
@@ -246,14 +247,47 @@ long(e2eTest)("the texts of services and the files of the last release become pr
       "the files are private",
       () => files.every((path) => (Deno.statSync(path).mode! & 0o777) === 0o700),
     );
-    await assertWithheld(alpha, haveFailed);
-    await assertWithheld(witness, haveFailed);
+    for (const node of [alpha, witness]) {
+      await assertWithheld(node, haveFailed);
+      await assertWithheld(node, (served) => served.includes(DIAGNOSIS));
+      assert.doesNotMatch(await everything(cluster, node, groups), /no interface of beta/);
+    }
     assert.ok((await alpha.bascule("health")).stdout.includes(MARKER));
 
     // The file no longer has the values, but the events do.
     cluster.reconfigure([MARKER, "replaced"]);
     const report = await must(alpha.command("report"));
     assert.match(report, /fatal …/);
-    assert.deepEqual(report.match(new RegExp(`.{0,120}${MARKER}`, "g")), null);
+    assertWithoutMarker(report);
   });
 });
+
+// Breaks when the text of QEMU or libvirt counts as the agent's diagnosis.
+long(e2eTest)(
+  "the port withholds the error of a guest",
+  [...NEEDS, "bash"],
+  () =>
+    withCluster({}, async (cluster) => {
+      await new Hosts(cluster).prepare('start_timeout = "30s"');
+      const { directory } = cluster.network;
+      const argument = '<commandline xmlns="http://libvirt.org/schemas/domain/qemu/1.0">' +
+        `<arg value="-${MARKER}"/></commandline></domain>`;
+      const domain = Deno.readTextFileSync(`${directory}/guest.xml`);
+      Deno.writeTextFileSync(`${directory}/guest.xml`, domain.replace("</domain>", argument));
+      cluster.reconfigure(["[groups.web]\n", STATUS]);
+      await cluster.start();
+      const shows = (text: string) =>
+        cluster.until(`all ports show "${text}"`, async () => {
+          const all = await Promise.all(
+            cluster.nodes.map((it) => everything(cluster, it, ["web"])),
+          );
+          return all.every((served) => served.includes(text));
+        });
+      await shows("vm:guest did not start (");
+      assert.ok((await cluster.alpha.bascule("health")).stdout.includes(MARKER));
+
+      Deno.removeSync(`${directory}/kernel`);
+      await cluster.alpha.bascule("cleanup", "web");
+      await shows(`the guest needs ${directory}/kernel, which does not exist`);
+    }),
+);

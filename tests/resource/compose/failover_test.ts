@@ -10,6 +10,7 @@ import { basculeExecutable } from "../../executable.ts";
 import { keepLogs } from "../../failure_logs.ts";
 import { long, longIf } from "../../long.ts";
 import { skippedFor } from "../../needs.ts";
+import { assertWithoutMarker, MARKER, readingCommand } from "../../status/served.ts";
 import { besideSystemd } from "../with_systemd.ts";
 import { ENGINES, whyNoEngine } from "./engines.ts";
 import { logOf, until, writeStack } from "./stack.ts";
@@ -60,6 +61,7 @@ async function boot(name: string, engine: string, folder: string) {
   return {
     pid,
     sh,
+    exec: (command: string[]) => must([...enter, ...command]),
     bascule: (words: string) => run([...shell, `${folder}/bascule ${words} ${own}`], 180_000),
     async [Symbol.asyncDispose]() {
       await child.stdin.close();
@@ -179,6 +181,48 @@ async function play(engine: string, folder: string): Promise<void> {
   assert.deepEqual(turns, ["node1", ...FAULTS.flatMap(() => ["node2", "node1"]), "node2"]);
 }
 
+/** The resource of each group, and what the status port must show about its failure. */
+const FAILING = {
+  oneshot: ['"systemd:oneshot"', /systemd:oneshot did not start \(exit code 45\)/],
+  daemon: ['"systemd:daemon"', /systemd:daemon[^"]* \(exit code 46\)/],
+  box: ['"container:box"', /container:box[^"]* \(exit code 47\)/],
+  entry: ['"container:entry"', /container:entry did not start \(/],
+  unit: ['"systemd:absent"', /unit absent.service does not exist. Install the package/],
+  absent: ['"container:absent"', /container absent does not exist. Create it/],
+} as const;
+
+/** Units and containers print a secret and fail, while a client reads the status port. */
+async function disclose(engine: string, folder: string): Promise<void> {
+  await using one = await boot("node1", engine, folder);
+  const groups = Object.entries(FAILING).map(([name, [resource]]) => {
+    const table = resource.replace(/"container:(.*)"/, '{ kind = "container", name = "$1" }');
+    return `[groups.${name}]\nresources = [${table.replace("}", `, engine = "${engine}" }`)}]\n`;
+  });
+  const cluster = configuration(folder, engine).split("[groups.")[0]!
+    .replace(/10\.0\.0\./g, "127.0.0.").replace("quorum", 'initdead = "20s"\nquorum');
+  const port = '[status]\nlisten = "127.0.0.1:6943"\n';
+  await Deno.writeTextFile(`${folder}/bascule.toml`, [cluster, port, ...groups].join(""));
+  const prints = (code: number) => `sh -c 'sleep 2; echo ${MARKER}-${code}; exit ${code}'`;
+  await one.sh(`cd /etc/systemd/system
+    echo "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=${prints(45)}" >oneshot.service
+    echo "[Service]\nDescription=${MARKER}\nExecStart=${prints(46)}" >daemon.service
+    ${engine} create --network none --name box localhost/shop:1 ${prints(47)}
+    ${engine} create --network none --name entry localhost/shop:1 /${MARKER}-entry
+    systemctl daemon-reload; systemctl start bascule@node1
+    until grep -q 'status port is listening' ${folder}/node1.log; do sleep 0.1; done
+    systemctl start bascule@witness`);
+  const command = readingCommand("127.0.0.1", 6943, Object.keys(FAILING));
+  for (const [, pattern] of Object.values(FAILING)) {
+    await until(`the port shows ${pattern}`, async () => {
+      const served = await one.exec(command);
+      assertWithoutMarker(served);
+      return pattern.test(served);
+    }, 500);
+  }
+  const { stdout } = await one.bascule("health");
+  for (const end of [45, 46, 47, "entry"]) assert.ok(stdout.includes(`${MARKER}-${end}`), stdout);
+}
+
 async function withStack(engine: string, scenario: typeof play): Promise<void> {
   const folder = await Deno.makeTempDir({ prefix: "bascule-compose-" });
   try {
@@ -207,5 +251,10 @@ for (const engine of ENGINES) {
   long(test)(
     `a stack is adopted when its agent is killed during a start or a stop (${engine})`,
     () => withStack(engine, interrupt),
+  );
+  // Breaks when the journal of a unit, the log of a container or an engine's error reaches the network.
+  long(test)(
+    `the status port withholds the texts of units and containers (${engine})`,
+    () => withStack(engine, disclose),
   );
 }

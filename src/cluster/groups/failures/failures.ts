@@ -44,7 +44,12 @@ export function recordFailure(state: ClusterState, group: Group, failure: Failur
   requestHeartbeat(state);
   const level = latest === undefined || isRepeated(failure, ban.latest) ? "debug" : "warning";
   const text = `A retry of group ${name} failed on ${state.self.node}: ${reason}`;
-  logEvent(state, level, "retry-failed", text, { reason }, { group: name });
+  logEvent(state, level, "retry-failed", text, { reason }, about(group, failure));
+}
+
+/** An event that quotes only this failure is public if the failure is. */
+function about({ config }: Group, failure: Failure): { group: string; public?: true } {
+  return { group: config.name, ...(failure.public && { public: true }) };
 }
 
 /** Times and process ids vary, and the symptom of a failed restart has a prefix. */
@@ -91,7 +96,7 @@ export function markFailed(
     `Group ${name} failed on ${state.self.node}: ${failureText(group.failures.ban)}. The group ` +
     `is banned from ${state.self.node} ${when}`;
   const known = { epoch: group.epoch, reason: failure.reason, failures: group.failures.count };
-  logEvent(state, "error", "failed", text, known, { group: name });
+  logEvent(state, "error", "failed", text, known, about(group, failure));
 }
 
 /**
@@ -178,9 +183,8 @@ export function clearFailure(state: ClusterState, group: Group): void {
     group.failures.countedSince = state.now;
     const text = `Group ${name} may run on ${state.self.node} again: the ban expired after ` +
       `${Math.round((state.now - failed.at) / 1000)} s. The failure was: ${failed.reason}`;
-    logEvent(state, "info", "failure-aged", text, { failures: group.failures.count }, {
-      group: name,
-    });
+    const known = { failures: group.failures.count };
+    logEvent(state, "info", "failure-aged", text, known, about(group, failed));
   } else if (record?.stopped && failed.retry !== undefined && isPausing(state, failed)) {
     // A stopped group starts only its volumes, which have not failed, so they can stay on this node.
     group.failures.ban = { ...failed, retryAt: state.now };

@@ -162,12 +162,14 @@ export function statedFailure(state: ReadonlyState, group: ReadonlyGroup): Group
   if (failed === null) return null;
   const { reason, cause, code, output, latest, retryAt, restsUntil = 0, lastTurn = 0 } = failed;
   const retryIn = Math.max(0, Math.ceil(Math.max(retryAt, restsUntil) - state.now));
+  const isPublic = cause === undefined && [failed, latest ?? failed].every((it) => it.public);
   const stated = {
     reason,
     ...(cause && { cause }),
     ...(code && { code }),
     ...(output && { output }),
     ...(latest && { latest: latest.reason }),
+    ...(isPublic && { public: true }),
     ...(retryAt < Infinity && { retryIn, servedFor, lastTurn }),
     count: failures,
   };
