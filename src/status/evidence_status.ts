@@ -8,6 +8,8 @@ export interface NodeEvidence {
   readonly at?: string;
   /** The last epoch in which the group served from the node. */
   readonly epoch?: number;
+  /** Whether the group's `health` tests passed in that epoch. False while their result is awaited. */
+  readonly healthPassed?: boolean;
   /** It remains until the group has served from the node. */
   readonly mismatch?: EndpointMismatch;
 }

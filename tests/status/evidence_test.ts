@@ -1,117 +1,16 @@
 /** What the nodes record by running a group, and how the forecast, the status and the dashboard show it. */
 import assert from "node:assert/strict";
-import { canConfirm, hasServed } from "../../src/admin/drill/confirmation.ts";
+import { canConfirm, hasServed, missingEvidence } from "../../src/admin/drill/confirmation.ts";
 import { sightOf } from "../../src/admin/switchover.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
-import type { Config } from "../../src/config/types.ts";
-import { ServiceRecords } from "../../src/status/evidence/records.ts";
+import { evidenceDigest, ServiceRecords } from "../../src/status/evidence/records.ts";
 import { MISMATCH_AFTER } from "../../src/status/evidence/trial.ts";
 import { drillBlockers } from "../../src/status/health/drill_checks.ts";
 import { healthOf } from "../../src/status/health/health.ts";
-import type { GroupStatus, NodeStatus, StatusDocument } from "../../src/status/types.ts";
+import type { NodeStatus } from "../../src/status/types.ts";
 import { publicStatus, withDetails } from "../../src/status/web/public_status.ts";
-import { serviceRecord } from "../../src/wire/network_shapes.ts";
-import { list } from "../../src/wire/shape.ts";
-import { configOf } from "../config/sample.ts";
-import { ENDPOINT, HEALTHY } from "./fixtures.ts";
-
-const NODES = ["node1", "node2", "witness"];
-const URL_KEY = 'endpoint = "http://192.0.2.3/"';
-
-function configWith(keys: string, service = "systemd:web", groups = ["web"]): Config {
-  const nodes = NODES.map((name, at) =>
-    `[nodes.${name}]\nwitness = ${at === 2}\nlinks = ["udp://192.0.2.${at + 5}:6940"]`
-  );
-  const tables = groups.map((name, at) =>
-    `[groups.${name}]\n${keys}\nresources = ["${service}${at}", "ip:192.0.2.${3 + 10 * at}/24"]`
-  );
-  return configOf(['[cluster]\nname = "web"', ...nodes, ...tables].join("\n"));
-}
-
-/** Three agents that exchange their records once a second. */
-class Cluster {
-  readonly agents = new Map<string, ServiceRecords>();
-  group: GroupStatus = { ...HEALTHY.groups[0]!, epoch: 1 };
-  offline = "";
-  /** The agent that sends no records, like version 0.5.0. */
-  older = "";
-  /** What the running service has logged. */
-  output: string[] = [];
-  #now = 0;
-
-  constructor(public config = configWith(URL_KEY)) {
-    for (const node of NODES) this.restart(node);
-    if (config.groups[0]!.endpoint) this.group = { ...this.group, endpoint: ENDPOINT };
-  }
-
-  restart(node: string, stored = this.agents.get(node)?.stored ?? {}): void {
-    const agent = new ServiceRecords(node, JSON.parse(JSON.stringify(stored)));
-    agent.follow(this.config);
-    this.agents.set(node, agent);
-  }
-
-  push(config: Config): void {
-    this.config = config;
-    for (const agent of this.agents.values()) agent.follow(config);
-  }
-
-  move(owner: string): void {
-    this.group = { ...this.group, owner, epoch: this.group.epoch! + 1 };
-  }
-
-  /** Lets time pass while the other nodes get an HTTP status, or no answer. */
-  run(ms: number, status: number | null, epoch = this.group.epoch!): void {
-    const answer = status === null
-      ? undefined
-      : { epoch, text: `HTTP status ${status}`, served: status < 500, refused: status >= 400 };
-    const observers = NODES.filter((node) => node !== this.group.owner);
-    const result = answer?.served
-      ? { state: "up" } as const
-      : { state: "down", failure: "the connection was refused" } as const;
-    if (this.group.endpoint) {
-      this.group = { ...this.group, endpoint: { ...ENDPOINT, observers, ...result } };
-    }
-    const online = [...this.agents].filter(([node]) => node !== this.offline);
-    for (const end = this.#now + ms; this.#now <= end; this.#now += 1000) {
-      this.#exchange(online, observers, answer);
-      const outputOf = () => Promise.resolve(this.output);
-      const surroundings = { now: this.#now, wall: this.#now, outputOf };
-      for (const [node, agent] of online) agent.observe(this.document(node), surroundings);
-      this.#exchange(online, observers, answer);
-    }
-  }
-
-  document(node = "witness"): StatusDocument {
-    const nodes = HEALTHY.nodes.map((each) =>
-      each.name === this.offline ? { ...each, state: "offline" as const } : each
-    );
-    const document = { ...HEALTHY, node, nodes, volumes: [], groups: [this.group] };
-    return this.agents.get(node)!.described(document);
-  }
-
-  /** The verdict, the column CAN FAIL OVER, and the ids of the problems. */
-  summary(): string {
-    const health = healthOf(this.document());
-    const word = /^web +node\d +running +(\w+)$/m.exec(this.text())![1];
-    return [health.verdict, word, ...health.problems.map(({ id }) => id)].join(" ");
-  }
-
-  text(): string {
-    return statusLines(this.document(), healthOf(this.document())).join("\n").replace(/\n +/g, " ");
-  }
-
-  #exchange(
-    online: readonly [string, ServiceRecords][],
-    observers: readonly string[],
-    answer: { epoch: number; text: string; served: boolean } | undefined,
-  ): void {
-    for (const [sender, agent] of online) {
-      const records = sender === this.older ? undefined : list(serviceRecord)(agent.page(), "");
-      const web = { spans: [], ...(answer && observers.includes(sender) && { answer }) };
-      for (const [node, other] of online) if (node !== sender) other.hear(sender, records, { web });
-    }
-  }
-}
+import { Cluster, configWith, NODES, URL_KEY } from "./evidence_cluster.ts";
+import { ENDPOINT } from "./fixtures.ts";
 
 /** The group has served from node1, has visited node2 with this result, and is back on node1. */
 function afterVisit(status: number | null, ms = 1000): Cluster {
@@ -276,6 +175,107 @@ Deno.test("evidence survives restarts and other edits, but not new resources or 
   assert.equal(after((it) => it.push(configWith(URL_KEY, "systemd:other"))), "OK untested");
   assert.equal(after((it) => it.push(configWith(URL_KEY.replace('/"', '/a"')))), "OK untested");
   assert.equal(after((it) => it.restart("node2", {})), "OK untested");
+  // The state directory has been restored to a new machine.
+  assert.equal(after((it) => it.restart("node2", undefined, "spare")), "OK untested");
+});
+
+/** The time at which the group last served from node1, as each agent has it. */
+function timesOfNode1(cluster: Cluster): unknown[] {
+  const timeOn = (node: string) => cluster.document(node).groups[0]!.evidence![0]!.at;
+  return [...new Set(NODES.map(timeOn))];
+}
+
+// Breaks when the stored record of a returning node replaces the later copies of the other nodes.
+Deno.test("after a power failure, all nodes have the time at which the group last served", () => {
+  const afterReturn = (isReinstalled: boolean) => {
+    const cluster = new Cluster();
+    cluster.run(1000, 200);
+    const stored = cluster.agents.get("node1")!.stored;
+    cluster.run(180_000, 200);
+    cluster.offline = "node1";
+    cluster.move("node2");
+    cluster.run(60_000, 200);
+    cluster.offline = "";
+    cluster.restart("node1", isReinstalled ? {} : stored);
+    cluster.run(1000, 200);
+    return cluster;
+  };
+  const returned = afterReturn(false);
+  assert.deepEqual(timesOfNode1(returned), ["1970-01-01T00:03:02.000Z"]);
+  // The correction is sent only as long as it is needed, and the machine is never named.
+  const keys = returned.agents.get("node2")!.page().flatMap(Object.keys);
+  assert.deepEqual(keys, ["group", "digest", "at", "epoch", "answers"]);
+  assert.deepEqual(timesOfNode1(afterReturn(true)), [undefined]);
+});
+
+Deno.test("a time in the future gives way to the record of a corrected clock", () => {
+  const records = new Cluster().agents.get("witness")!;
+  const digest = evidenceDigest(configWith(URL_KEY).groups[0]!);
+  for (const at of [9e12, 5000]) {
+    records.hear("node1", [{ group: "web", digest, epoch: 1, at }], {}, 6000);
+  }
+  assert.equal(records.stored.node1![0]!.at, 5000);
+});
+
+/** The group has a TCP endpoint, and has just begun to accept connections on node2. */
+function withOpenPort(keys: string): Cluster {
+  const url = "tcp://192.0.2.3:143";
+  const service = `{ kind = "systemd", unit = "web"${keys} }`;
+  const cluster = new Cluster(configWith(`endpoint = "${url}"`, service));
+  const resources = cluster.config.groups[0]!.resources
+    .map(({ id, kind }) => ({ id, kind, state: "running" as const }));
+  cluster.group = { ...cluster.group, resources, endpoint: { ...ENDPOINT, url } };
+  cluster.run(1000, 200);
+  cluster.move("node2");
+  cluster.run(1000, 200);
+  return cluster;
+}
+
+const awaitedOn = (cluster: Cluster) => missingEvidence(cluster.document().groups[0]!, "node2");
+
+Deno.test("an open port shows only that the service has started", () => {
+  // A drill does not wait for a test that needs no answer, or that runs rarely.
+  const rare = ', health = ["login"], monitor_interval = "10m"';
+  for (const keys of ["", ', health = "tcp://192.0.2.3:143"', rare]) {
+    const cluster = withOpenPort(keys);
+    assert.equal(awaitedOn(cluster), null);
+    cluster.move("node1");
+    cluster.run(1000, 200);
+    assert.equal(cluster.summary(), "OK only started");
+    assert.match(
+      cluster.text(),
+      /^web last ran on node2 at .*\. Only a TCP connection was tested$/m,
+    );
+    const { served, untested } = healthOf(cluster.document()).failover[0]!;
+    assert.deepEqual([served!.map(Object.keys), untested], [[["node", "at"]], undefined]);
+  }
+});
+
+Deno.test("a health command counts as served once it has passed on the node", () => {
+  const afterVisit = (passes: boolean) => {
+    const cluster = withOpenPort(', health = ["login"]');
+    assert.match(awaitedOn(cluster)!, /its health test has not passed/);
+    const { resources } = cluster.group;
+    const tested = resources.with(0, { ...resources[0]!, healthPassed: passes });
+    cluster.group = { ...cluster.group, resources: tested };
+    cluster.run(1000, 200);
+    // A restarted agent has no result yet.
+    cluster.group = { ...cluster.group, resources };
+    cluster.restart("node2");
+    cluster.run(1000, 200);
+    assert.equal(awaitedOn(cluster) === null, passes);
+    cluster.move("node1");
+    cluster.run(1000, 200);
+    return cluster.summary();
+  };
+  assert.equal(afterVisit(true), "OK yes");
+  assert.equal(afterVisit(false), "OK only started");
+});
+
+Deno.test("the status lists past outages only beside a problem", () => {
+  assert.match(afterVisit(200).text(), /\(1 outage, /);
+  assert.doesNotMatch(afterVisit(200).text(), /outage at/);
+  assert.match(afterVisit(403, MISMATCH_AFTER.different).text(), /^web: outage at 1970/m);
 });
 
 Deno.test("a node on which the group has failed is untested after the cleanup", () => {
@@ -297,7 +297,7 @@ Deno.test("a group without an endpoint must outlast its first health check", () 
     return cluster;
   };
   assert.equal(visit(5000).summary(), "OK untested");
-  assert.equal(visit(6000).summary(), "OK yes");
+  assert.equal(visit(6000).summary(), "OK only started");
   // A process needs no health check, because its exit is noticed at once.
   const unchecked = configWith("");
   const groups = unchecked.groups.map((group) => ({
@@ -305,7 +305,7 @@ Deno.test("a group without an endpoint must outlast its first health check", () 
     resources: group.resources.map((each) => ({ ...each, monitorInterval: 0 })),
   }));
   assert.equal(visit(2000, { ...unchecked, groups }).summary(), "OK untested");
-  assert.equal(visit(3000, { ...unchecked, groups }).summary(), "OK yes");
+  assert.equal(visit(3000, { ...unchecked, groups }).summary(), "OK only started");
   assert.match(visit(6000).text(), /web last ran on node2 at .* UTC\. Only its start was tested/);
 });
 

@@ -138,6 +138,8 @@ export interface Outlook {
   readonly servedAt?: string;
   /** With `servedAt`: the group has no endpoint, so only its start was tested. */
   readonly onlyStarted?: true;
+  /** With `servedAt`: what was tested, if the service has not answered on that node. */
+  readonly onlyTested?: "start" | "connection";
   /** Why the failover might not work, as far as the run does not change the group. */
   readonly doubt?: string;
 }

@@ -11,6 +11,16 @@ export function hasServed({ evidence = [], epoch }: GroupStatus, node: string | 
   );
 }
 
+/** Why a drill must still wait before it leaves the node, or null if the evidence is complete. */
+export function missingEvidence(group: GroupStatus, node: string): string | null {
+  if (!hasServed(group, node)) {
+    return group.endpoint?.failure ?? "the agents have not confirmed that it serves";
+  }
+  const { healthPassed } = group.evidence!.find((each) => each.node === node)!;
+  if (healthPassed !== false) return null;
+  return `its health test has not passed. For the reason, run "bascule health" on ${node}`;
+}
+
 /** Whether the answer of the active node, with which the others will be compared, is about to be recorded. */
 export function awaitsReference(group: GroupStatus): boolean {
   const { owner, endpoint } = group;

@@ -21,7 +21,7 @@ import {
 } from "../../status/health/drill_checks.ts";
 import { LaterCommands, type Subjects } from "../later_commands.ts";
 import { awaitSwitchover, subjectsOf } from "../resumed_switchover.ts";
-import { awaitsReference, canConfirm, failureOn, hasServed } from "./confirmation.ts";
+import { awaitsReference, canConfirm, failureOn, missingEvidence } from "./confirmation.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
 import { cutsOffClients, WaitingClient } from "./waiting_client.ts";
@@ -305,9 +305,8 @@ export class Drill {
         if (awaitsEvidence && this.#interrupted && group?.endpoint?.state === "down") {
           return this.#giveUp(`${this.#name} does not answer on ${node}`);
         }
-        if (awaitsEvidence && group && !hasServed(group, node)) {
-          left.push(group.endpoint?.failure ?? "the agents have not confirmed that it serves");
-        }
+        const missing = awaitsEvidence && group && missingEvidence(group, node);
+        if (missing) left.push(missing);
         if (isMarked && movedTo !== node && owner !== null && owner !== node) {
           return `${this.#name} moved to ${owner} unexpectedly. Run "bascule explain ${this.#name}"`;
         }

@@ -1,4 +1,5 @@
 /** Formats a plan for the administrator. */
+import { PARTIAL_TESTS } from "../../status/health/evidence_lines.ts";
 import {
   describeInterruptions,
   describeStep,
@@ -62,7 +63,7 @@ function drillLines(step: DrillStep): string[] {
 }
 
 function outlookLine(outlook: Outlook, drills: readonly DrillStep[]): string {
-  const { group, node, failsOverTo, reason, servedAt, onlyStarted, doubt } = outlook;
+  const { group, node, failsOverTo, reason, servedAt, onlyTested, doubt } = outlook;
   if (node === null) return `${group} does NOT run, because ${reason}.`;
   const runs = `${group} runs on ${node}`;
   if (reason !== null) return `${runs}. It CANNOT fail over, because ${reason}.`;
@@ -72,6 +73,6 @@ function outlookLine(outlook: Outlook, drills: readonly DrillStep[]): string {
     return `${runs}. Its failover to ${failsOverTo} is untested${until}.`;
   }
   if (doubt !== undefined) return `${runs}. Its failover to ${failsOverTo} is uncertain: ${doubt}.`;
-  const proof = onlyStarted ? "only its start was tested" : "it last served";
+  const proof = onlyTested ? `only ${PARTIAL_TESTS[onlyTested]} was tested` : "it last served";
   return `${runs}, and can fail over to ${failsOverTo}, where ${proof} at ${minuteText(servedAt)}.`;
 }

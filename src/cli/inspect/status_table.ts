@@ -17,6 +17,7 @@ import { formatTable } from "../base/output.ts";
 import { formatBytes, formatDuration, listed } from "../../base/format.ts";
 import { progressLines } from "../../status/progress.ts";
 import { sharedLinks } from "../../status/shared_links.ts";
+import { hasOnlyStarted } from "../../status/health/evidence_lines.ts";
 import { isNotice } from "../../status/health/notices.ts";
 import { batteryText } from "../../status/health/power_problems.ts";
 import { isOutside } from "../../status/health/quorum_problems.ts";
@@ -28,6 +29,8 @@ import { isPrimaryGroup } from "../../config/constraints/shared.ts";
 
 /** More groups than this are counted instead of named. */
 const MAX_NAMED = 8;
+/** The most outages that are listed for one endpoint. */
+const LISTED_OUTAGES = 3;
 /** A longer interval between inspections is pointed out. */
 const TIMELY_INSPECTION_MS = 900_000;
 
@@ -72,6 +75,8 @@ function inspectionNote({ node, host }: StatusDocument): string[] {
 export function statusLines(document: StatusDocument, health: ClusterHealth): string[] {
   const { cluster, node, quorum, groups, volumes } = document;
   const have = quorum.have ? "quorum" : isOutside(document) ? "NOT A MEMBER" : "NO QUORUM";
+  // Past outages help to explain a problem. Otherwise their total is enough.
+  const outages = health.verdict === "OK" ? 0 : LISTED_OUTAGES;
   return [
     verdictLine(health),
     ...wrapped(
@@ -88,7 +93,7 @@ export function statusLines(document: StatusDocument, health: ClusterHealth): st
       groups.map((group) => groupRow(group, health.failover)),
     ),
     ...paragraph([
-      ...groups.flatMap((group) => groupLines(group, node)),
+      ...groups.flatMap((group) => groupLines(group, node, outages)),
       ...health.failover.flatMap((each) => forecastLines(document, each)),
     ]),
     ...section(
@@ -188,24 +193,24 @@ function checkRows({ nodes }: StatusDocument): string[][] {
   ) => [name, having(name, true) || "-", having(name, false) || "-"]);
 }
 
-function groupRow(
-  { name, owner, state, instanceOf }: GroupStatus,
-  failover: readonly Readiness[],
-): string[] {
-  const ready = forecastWord(failover.find(({ group }) => group === name));
+function groupRow(group: GroupStatus, failover: readonly Readiness[]): string[] {
+  const { name, owner, state, instanceOf } = group;
+  const ready = forecastWord(group, failover.find((each) => each.group === name));
   return [name, owner ?? "-", state, state === "running" && instanceOf === undefined ? ready : "-"];
 }
 
-function forecastWord(forecast: Readiness | undefined): string {
+function forecastWord(group: GroupStatus, forecast: Readiness | undefined): string {
   if (!forecast?.ready) return "no";
   if (forecast.doubt) return "uncertain";
-  return forecast.untested ? "untested" : "yes";
+  if (forecast.untested) return "untested";
+  return hasOnlyStarted(group, forecast) ? "only started" : "yes";
 }
 
 /** Returns the latest decision about a group, and its resources if any is active on `node`. */
 function groupLines(
   { name, state, resources, reason, endpoint }: GroupStatus,
   node: string,
+  outages: number,
 ): string[] {
   const usual = state === "running" ? "running" : "stopped";
   const shown = resources.map(({ id, state: its }) => its === usual ? id : `${id} (${its})`);
@@ -213,7 +218,7 @@ function groupLines(
   return [
     ...(reason === undefined ? [] : wrapped(`${name}: ${reason}`)),
     ...(isIdle ? [] : wrapped(`${name}: resources on ${node}: ${shown.join(", ")}`)),
-    ...(endpoint ? endpointPhrases(endpoint, 3) : []).flatMap((each) =>
+    ...(endpoint ? endpointPhrases(endpoint, outages) : []).flatMap((each) =>
       wrapped(`${name}: ${each}`)
     ),
   ];

@@ -1,6 +1,9 @@
 /**
  * The service records of all nodes. Each node writes only its own, so a reinstalled machine is untested
  * again. It keeps copies of the others, because a failover needs the answer of the node that has failed.
+ *
+ * A node stores the time of a group that keeps serving only now and then. After a power failure, the
+ * copies therefore have a later time than its own record. They keep that time, and send it back.
  */
 import { createHash } from "node:crypto";
 import { isInstance } from "../../config/constraints/instances.ts";
@@ -29,18 +32,29 @@ export class ServiceRecords {
   /** Increases with every change, except for the time of a group that keeps serving. */
   version = 0;
   readonly #node: string;
+  readonly #machine: string | undefined;
   /** By node, and then by group. */
   readonly #records = new Map<string, Map<string, ServiceRecord>>();
   readonly #reports = new Map<string, EndpointReports>();
   #subjects = new Map<string, Subject>();
   /** The groups of the own records, in the order in which they will be sent. */
   #queue: string[] = [];
+  /** For each group, the time that another node has lost. */
+  readonly #later = new Map<string, NonNullable<ServiceRecord["later"]>>();
 
-  constructor(node: string, stored: StoredRecords) {
+  /** @param machine identifies this machine, because a state directory may be restored to another */
+  constructor(node: string, stored: StoredRecords, machine?: string) {
     this.#node = node;
+    this.#machine = machine;
     for (const [each, records] of Object.entries(stored)) {
-      this.#records.set(each, new Map(records.map((record) => [record.group, record])));
+      const own = records.filter((record) => [undefined, machine].includes(record.machine));
+      this.#records.set(each, new Map(own.map((record) => [record.group, record])));
     }
+  }
+
+  /** Whether a group is running on this node, so that the time of its record advances. */
+  get isServing(): boolean {
+    return this.#subjects.values().some(({ trial }) => trial !== undefined);
   }
 
   /** What the next agent needs. */
@@ -76,16 +90,19 @@ export class ServiceRecords {
     }
   }
 
-  /** Takes the parts of a peer's heartbeat. */
+  /** Takes the parts of a peer's heartbeat. `wall` is the time in milliseconds since 1970. */
   hear(
     node: string,
     records: readonly ServiceRecord[] | undefined,
-    reports: EndpointReports = {},
+    reports: EndpointReports,
+    wall: number,
   ): void {
     this.#reports.set(node, reports);
     if (records === undefined && this.#records.delete(node)) this.version++;
-    for (const record of records ?? []) {
-      if (this.#isCandidate(node, record.group)) this.#put(node, record);
+    for (const { later, ...record } of records ?? []) {
+      if (!this.#isCandidate(node, record.group)) continue;
+      this.#copy(node, record, wall);
+      if (later?.node === this.#node) this.#correct({ ...record, ...later }, wall);
     }
   }
 
@@ -93,7 +110,13 @@ export class ServiceRecords {
   page(): ServiceRecord[] {
     const groups = this.#queue.splice(0, PAGE);
     this.#queue.push(...groups);
-    return groups.map((group) => this.#valid(this.#node, group)!);
+    return groups.map((group) => {
+      const { machine: _machine, ...record } = this.#valid(this.#node, group)!;
+      const later = this.#later.get(group);
+      // The other node's next outdated record renews it.
+      this.#later.delete(group);
+      return { ...record, ...(later && { later }) };
+    });
   }
 
   /** Updates the own records. */
@@ -114,6 +137,21 @@ export class ServiceRecords {
       return evidence ? { ...group, evidence } : group;
     });
     return { ...document, groups };
+  }
+
+  #copy(node: string, record: ServiceRecord, wall: number): void {
+    const old = this.#records.get(node)?.get(record.group);
+    const at = laterTime(old, record, wall);
+    if (at !== undefined) this.#later.set(record.group, { node, epoch: record.epoch!, at });
+    this.#put(node, at === undefined ? record : { ...record, at });
+  }
+
+  #correct(heard: ServiceRecord, wall: number): void {
+    const own = this.#valid(this.#node, heard.group);
+    const at = own && laterTime(heard, own, wall);
+    if (at === undefined) return;
+    this.#put(this.#node, { ...own!, at });
+    this.version++;
   }
 
   #judged(
@@ -138,7 +176,9 @@ export class ServiceRecords {
     const answers = this.#answersIn(document, name, epoch);
     const newest = this.#newestAnswers(name);
     const reference = newest?.node === this.#node ? undefined : newest;
-    return subject.trial.judge(record, { group, answers, reference, ...surroundings });
+    const judged = subject.trial.judge(record, { group, answers, reference, ...surroundings });
+    const isNew = judged !== record && this.#machine !== undefined;
+    return isNew ? { ...judged, machine: this.#machine } : judged;
   }
 
   #answersIn({ nodes }: StatusDocument, group: string, epoch: number): EndpointAnswer[] {
@@ -160,7 +200,7 @@ export class ServiceRecords {
 
   #evidenceOf(node: string, group: string): NodeEvidence | undefined {
     if (!this.#records.get(node)?.has(group)) return undefined;
-    const { at, epoch, refused, mismatch } = this.#valid(node, group) ?? {};
+    const { at, epoch, refused, healthPassed, mismatch } = this.#valid(node, group) ?? {};
     // A refusal proves nothing once another node has shown that the service can give a normal answer.
     const isOutdone = refused && this.#newestAnswers(group)?.refused === false;
     // The time is null if a peer has sent one that is out of range.
@@ -169,6 +209,7 @@ export class ServiceRecords {
       node,
       ...(time && { at: time }),
       ...(epoch !== undefined && { epoch }),
+      ...(time && healthPassed !== undefined && { healthPassed }),
       ...(mismatch && { mismatch }),
     };
   }
@@ -193,8 +234,24 @@ export class ServiceRecords {
   }
 }
 
-function essenceOf({ digest, at, epoch, answers, mismatch }: ServiceRecord): string {
-  return JSON.stringify([digest, at === undefined, epoch, answers, mismatch]);
+/**
+ * The time of `one`, if it is later than that of `other` in the same epoch. A record without a time has
+ * been erased, and a time in the future comes from a clock that may have been corrected since.
+ */
+function laterTime(
+  one: ServiceRecord | undefined,
+  other: ServiceRecord,
+  wall: number,
+): number | undefined {
+  if (one?.at === undefined || other.at === undefined || other.epoch === undefined) {
+    return undefined;
+  }
+  const isSameRun = one.digest === other.digest && one.epoch === other.epoch;
+  return isSameRun && other.at < one.at && one.at <= wall ? one.at : undefined;
+}
+
+function essenceOf({ digest, at, epoch, answers, healthPassed, mismatch }: ServiceRecord): string {
+  return JSON.stringify([digest, at === undefined, epoch, answers, healthPassed, mismatch]);
 }
 
 /** Identifies the settings of a group whose change ends its evidence. */

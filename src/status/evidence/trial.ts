@@ -9,6 +9,7 @@
  * @module
  */
 import { causeLines } from "../../base/cause_lines.ts";
+import { isAskedByHealth } from "../../config/constraints/hang_checks.ts";
 import { runsPrograms } from "../../config/constraints/kind_traits.ts";
 import type { GroupConfig } from "../../config/types.ts";
 import type { EndpointAnswer } from "../../protocol/endpoint_reports.ts";
@@ -76,7 +77,9 @@ export class Trial {
   judge(record: ServiceRecord, sighting: Sighting): ServiceRecord {
     const { group, now, wall } = sighting;
     const isComplete = this.#followResources(group, now);
-    const passed = { group: record.group, digest: record.digest, at: wall, epoch: this.epoch };
+    const health = this.#healthOf(record, group);
+    const { digest } = record;
+    const passed = { group: record.group, digest, at: wall, epoch: this.epoch, ...health };
     if (this.#settings.endpoint === undefined) {
       // A service that exits at once still counts as started until its first health check.
       const hasPassed = record.at !== undefined && record.epoch === this.epoch;
@@ -125,6 +128,18 @@ export class Trial {
       this.#output = [failure, ...causeLines(failed.output ?? [], OUTPUT_CHARACTERS)];
     }
     return isComplete;
+  }
+
+  #healthOf(record: ServiceRecord, group: GroupStatus): Pick<ServiceRecord, "healthPassed"> {
+    const asked = this.#settings.resources.filter(isAskedByHealth);
+    if (asked.length === 0) return {};
+    const hadPassed = record.epoch === this.epoch && record.healthPassed;
+    const passing = group.resources.filter((each) => each.healthPassed).map(({ id }) => id);
+    const awaited = asked.filter(({ id }) => !passing.includes(id));
+    if (hadPassed || awaited.length === 0) return { healthPassed: true };
+    // A drill waits for the result, and must not fail because a test runs rarely.
+    const isSoon = awaited.every(({ monitorInterval: ms }) => ms > 0 && ms <= FIRST_CHECKS.most);
+    return isSoon ? { healthPassed: false } : {};
   }
 
   #firstChecksMs(): number {

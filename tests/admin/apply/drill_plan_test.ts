@@ -78,6 +78,28 @@ Deno.test("a drill that would interrupt another group is not planned", async () 
   assert.match(plan, /Note: Group web gets no drill, because that would interrupt mail\./);
 });
 
+// Breaks when the evidence of a machine is credited to its replacement, which has the same name.
+Deno.test("the plan shows only the evidence of the machine that it has surveyed", async () => {
+  const model = modelWith(FILE);
+  await model.apply("a");
+  const evidence = [{ node: "b", at: "2030-01-01T00:00:00.000Z", epoch: 1 }];
+  const survey = model.survey.bind(model);
+  const withEvidence = (status: StatusDocument | null) =>
+    status && { ...status, groups: status.groups.map((group) => ({ ...group, evidence })) };
+  model.survey = async (...all) => {
+    const found = await survey(...all);
+    return {
+      ...found,
+      hosts: found.hosts.map((it) => ({ ...it, status: withEvidence(it.status) })),
+    };
+  };
+  const tested = /can fail over to b, where only its start was tested at 2030/;
+  model.hosts.b!.running = null;
+  assert.match(await planOf(model), tested);
+  model.hosts.b = freshModel().hosts.b!;
+  assert.match(await planOf(model), /Its failover to b is untested\./);
+});
+
 const COMPARED: GroupComparison = { group: "web", nodes: ["a", "b"], differences: [], gaps: [] };
 const SERVED = { node: "a", at: "2030-01-01T00:00:00.000Z", epoch: 1 };
 

@@ -117,6 +117,46 @@ siteTestOnBothSystems(
   PROGRAMS,
 );
 
+// Breaks when a drill leaves a node before the service's own test has run there.
+long(siteTest)("a drill waits for a health command, which counts as served", async (admin) => {
+  await install(admin, [{ name: "open" }]);
+  await admin.sh(
+    "node1",
+    `sed -i '/^endpoint/s|http\\(.*\\)/"|tcp\\1"|' ${FILE}; touch /var/passwords
+    cat >>${FILE} <<'END'
+[groups.mail]
+prefer = ["node1"]
+endpoint = "tcp://${addressOf(1)}:8001"
+resources = [
+  { kind = "systemd", unit = "mail", health = ["test", "-e", "/var/passwords"], start_timeout = "8s" },
+  "ip:${addressOf(1)}/24",
+]
+END`,
+  );
+  for (const host of ["node1", "node2"]) {
+    await admin.sh(
+      host,
+      `printf '[Service]\\nExecStart=python3 -SE /etc/server.py 8001 pass 200\\n' \\
+        >/etc/systemd/system/mail.service; systemctl daemon-reload`,
+    );
+  }
+  const { stdout, stderr } = await admin.site.run("node1", "bascule apply --yes --json");
+  assert.match(JSON.parse(stdout).error ?? "", /mail failed on node2: .*health check/, stderr);
+
+  await admin.sh("node2", "touch /var/passwords");
+  await admin.sh("node1", "bascule cleanup mail");
+  await admin.awaitHealth("node1", "^OK");
+  await admin.sh("node1", "bascule drill mail --yes");
+  const status = await admin.sh("node1", "bascule status");
+  assert.match(status, /^mail +node1 +running +yes$[^]*^mail last served from node2/m);
+  assert.match(status, /^open +node1 +running +only started$[^]*Only a TCP connection was tested/m);
+  assert.doesNotMatch(status, /outage at/);
+  await admin.sh(
+    "node2",
+    "until grep -q 'healthPassed.:true' /var/lib/bascule/evidence.json; do sleep 0.1; done",
+  );
+}, PROGRAMS);
+
 /** Each difference, and what the failed run must report about it. */
 const DIFFERENCES: readonly (Service & { readonly error: RegExp })[] = [{
   name: "closed-directory",
@@ -191,7 +231,7 @@ long(siteTest)("no difference between the nodes is forecast to fail over", async
   await until("the run has ended", async () => {
     const hasEnded = (await admin.site.run("node1", "test -e /run/done")).code === 0;
     const { stdout } = await admin.site.run("node1", "bascule status");
-    for (const [, name] of stdout.matchAll(/^(\S+) +\S+ +running +yes$/gm)) {
+    for (const [, name] of stdout.matchAll(/^(\S+) +\S+ +running +(?:yes|only started)$/gm)) {
       // While a group visits node2, the forecast is about node1.
       if (new RegExp(`^${name} +node1 `, "m").test(stdout)) promised.add(name!);
     }

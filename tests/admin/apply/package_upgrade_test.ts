@@ -97,7 +97,8 @@ class Rollout {
   /** Waits until the group counts as tested. Only the drill has run it on node2. */
   awaitEvidence(): Promise<void> {
     const status = () => this.admin.sh("node1", "bascule status");
-    const isTested = async () => /^web +node1 +running +yes$/m.test(await status());
+    // Version 0.6.0 shows yes for a group that has only started.
+    const isTested = async () => /^web +node1 +running +(yes|only started)$/m.test(await status());
     return until("the evidence of the drill is known", isTested, { interval: 200 });
   }
 

@@ -10,6 +10,7 @@ import { subjectsOf } from "../../../resource/comparison/subjects.ts";
 import { isSoftware } from "../../../status/comparison/types.ts";
 import { evidenceDigest } from "../../../status/evidence/records.ts";
 import { drillBlockers } from "../../../status/health/drill_checks.ts";
+import { partialTestOf } from "../../../status/health/evidence_lines.ts";
 import { reportedHealth } from "../../../status/health/health.ts";
 import type { GroupStatus, StatusDocument } from "../../../status/types.ts";
 import { awaitsReference } from "../../drill/confirmation.ts";
@@ -71,22 +72,34 @@ function affectedGroups({ groups }: Config, name: string): string[] {
     .map((each) => each.name).filter((each) => each !== name);
 }
 
-function withEvidence({ config, running, status }: Situation, outlook: Outlook): Outlook {
+function withEvidence(situation: Situation, outlook: Outlook): Outlook {
+  const { config, running, status } = situation;
   const { group, failsOverTo } = outlook;
   if (failsOverTo === null) return outlook;
   const before = groupOf(running, group);
   const after = groupOf(config, group)!;
   const isKept = before !== undefined && evidenceDigest(before) === evidenceDigest(after);
-  const { evidence = [] } = status?.groups.find(({ name }) => name === group) ?? {};
-  const { at, mismatch } = evidence.find(({ node }) => node === failsOverTo) ?? {};
+  const known = statusAbout(situation, failsOverTo)?.groups.find(({ name }) => name === group);
+  const { at, mismatch } = known?.evidence?.find(({ node }) => node === failsOverTo) ?? {};
   if (!isKept || at === undefined || mismatch !== undefined) return { ...outlook, untested: true };
+  const onlyTested = partialTestOf(known!, failsOverTo);
   const { doubt } = reportedHealth(status!).failover.find((each) => each.group === group) ?? {};
   return {
     ...outlook,
     ...(doubt && { doubt }),
     servedAt: at,
     ...(after.endpoint === undefined && { onlyStarted: true }),
+    ...(onlyTested && { onlyTested }),
   };
+}
+
+/**
+ * The status that has the evidence of the present machine of a node. The other agents keep the evidence
+ * of a machine that has been replaced, until the agent of its successor has started.
+ */
+function statusAbout(situation: Situation, node: string): StatusDocument | undefined {
+  const host = situation.host(node);
+  return host?.status ?? (host?.hasVoted ? situation.status : undefined);
 }
 
 /** Returns null if the drill of a new group may begin. */
