@@ -72,7 +72,7 @@ long(test)("the drill after a copy loses no item, and outlives the command", asy
     kill -9 $! || :; flock /etc/bascule true`,
   );
   const status = await admin.sh("node1", "bascule status || :");
-  assert.match(status, /^app +node1 +running +yes$[^]*^app last ran on node2/m);
+  assert.match(status, /^app +node1 +running +only started$[^]*^app last ran on node2/m);
   await assertNothingLost(admin, "node1");
 });
 
@@ -105,6 +105,51 @@ long(test)("a copy completes after a kill and a power cut at every step", async 
   assert.deepEqual(interruptedBy(await admin.apply("applied")), []);
   await admin.sh("node1", "bascule move app node2");
   await admin.apply("unchanged");
+  await assertNothingLost(admin, "node2");
+});
+
+/** Sends a signal to the command while it starts the witness, and returns its output. */
+function signalAtWitness(admin: Administrator, signal: string): Promise<string> {
+  return admin.sh(
+    "node1",
+    `: >/run/log; bascule apply --yes --no-drill >/run/log 2>&1 &
+    until grep -q '^.*] witness: enable' /run/log; do kill -0 $! || { cat /run/log; false; }; sleep 0.01; done
+    kill -${signal} $!; wait $! || :; cat /run/log`,
+  );
+}
+
+// Breaks when the witness outlives an undo, or the one that a kill has left counts as a cluster.
+long(test)("a setup that ends after the start of its witness is undone", async (admin) => {
+  const assertUndone = async () => {
+    for (const host of ["node1", "node2", "witness"]) {
+      await admin.sh(host, "! systemctl is-active bascule && ! systemctl is-enabled bascule");
+    }
+    await admin.sh("node1", isOriginal);
+    await assertNothingLost(admin, "node1");
+  };
+  await startServer(admin, SIZE_MIB);
+  await append(admin, tables(SIZE_MIB));
+  const pids = await admin.pids();
+  assert.match(await signalAtWitness(admin, "INT"), /the services run as before/);
+  await assertUndone();
+  assert.equal(await admin.pids(), pids);
+
+  await admin.killAt("stop and disable systemd");
+  await admin.edit('s/^name = "web"/name = "shop"/');
+  const dropIn = "/etc/systemd/system/bascule.service.d/fail.conf";
+  await admin.sh(
+    "node2",
+    `printf '[Service]\\nExecStartPre=/bin/false\\nRestart=no' | install -D -m 644 /dev/stdin ${dropIn}
+    systemctl daemon-reload`,
+  );
+  assert.match((await admin.apply("restored")).error!, /^node2: .*systemctl/);
+  await assertUndone();
+
+  await admin.sh("node2", `rm ${dropIn}; systemctl daemon-reload`);
+  await admin.killAt("stop and disable systemd");
+  await admin.edit('s/^name = "shop"/name = "store"/');
+  assert.match(await signalAtWitness(admin, "HUP"), /applied as revision/);
+  await admin.sh("node1", "bascule move app node2");
   await assertNothingLost(admin, "node2");
 });
 
