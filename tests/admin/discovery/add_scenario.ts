@@ -20,6 +20,8 @@ function write(path: string, text: string): void {
 async function start(name: string, words: string, ...more: string[]): Promise<void> {
   unit(`${name}.service`, [
     `ExecStart=/usr/bin/python3 -S /run/server.py ${name} ${words}`,
+    // Otherwise the users of the machine that runs this test would cause a question.
+    "CapabilityBoundingSet=~CAP_SETUID",
     ...more,
   ]);
   await systemctl("start", name);
@@ -162,6 +164,14 @@ for (const name of users) write(`/home/${name}/.ssh/authorized_keys`, "");
 const rows = users.map((name, n) => `${name}:x:${5000 + n}:100::/home/${name}:/bin/sh\n`);
 write("/etc/passwd", `root:x:0:0::/root:/bin/sh\nportal:x:777:777::/:/bin/sh\n${rows.join("")}`);
 Deno.writeTextFileSync("/etc/group", "operators:x:5000:eve\n", { append: true });
+async function restartPortal(...settings: string[]): Promise<void> {
+  await systemctl("stop", "portal");
+  write("/run/portal.pid", "");
+  for (const path of ["/run/portal.pid", "/var/lib/portal/rows"]) Deno.chownSync(path, 777, 777);
+  await start("portal", portal, "Environment=SETTINGS=/etc/portal.conf", ...settings);
+}
+const PRIVILEGED = "CapabilityBoundingSet=~";
+await restartPortal(PRIVILEGED);
 const question = await addPortal(2);
 assert.match(question, /may hold data: portal can act as any user/);
 assert.deepEqual(users.filter((name) => question.includes(`--data /home/${name}`)), ["ann", "bob"]);
@@ -176,17 +186,14 @@ assert.match(
 );
 
 // Breaks when a group without a volume, or a service that cannot change its user, causes that question.
-assert.equal((await bascule("add", "cache", "--dry-run"))[0], 0);
-async function restartPortal(...settings: string[]): Promise<void> {
-  await systemctl("stop", "portal");
-  write("/run/portal.pid", "");
-  for (const path of ["/run/portal.pid", "/var/lib/portal/rows"]) Deno.chownSync(path, 777, 777);
-  await start("portal", portal, "Environment=SETTINGS=/etc/portal.conf", ...settings);
-}
-await restartPortal("CapabilityBoundingSet=~CAP_SETUID");
+assert.doesNotMatch(
+  (await bascule("add", "portal", "--local", "/var/lib/portal", "--dry-run"))[2],
+  /\/home/,
+);
+await restartPortal();
 await addPortal(0);
 Deno.writeTextFileSync("/etc/group", "portal:x:777:\nsecrets:x:778:portal\n", { append: true });
-await restartPortal("User=portal");
+await restartPortal(PRIVILEGED, "User=portal");
 assert.match(await addPortal(0), /No test logs in[^]*unit = "portal", health = \["\//);
 
 // Breaks when a daemon delivers to the homes through a set-user-ID program, as Exim does.
@@ -195,9 +202,13 @@ Deno.copyFileSync("/usr/bin/python3", interpreter);
 Deno.chmodSync(interpreter, 0o4755);
 const dropping =
   `-S -c "import os; os.setresuid(777, 777, 777); exec(open('/run/server.py').read())"`;
-await restartPortal("ExecStart=", `ExecStart=${interpreter} ${dropping} portal ${portal}`);
+await restartPortal(
+  PRIVILEGED,
+  "ExecStart=",
+  `ExecStart=${interpreter} ${dropping} portal ${portal}`,
+);
 assert.match(await addPortal(2), /portal can act as any user/);
-await restartPortal("User=portal");
+await restartPortal(PRIVILEGED, "User=portal");
 
 // Breaks when the other node would lack a password database, or would get the files of this machine.
 function secret(path: string, uid: number, gid: number, mode = 0o640): void {
