@@ -80,7 +80,7 @@ export class Administrator {
       "node1",
       `bascule init --cluster web --server node1=10.88.0.1,10.88.1.1 \\
         --server node2=10.88.0.2,10.88.1.2 ${quorum} \\
-        --disk /var/data.img --size 8MiB --service app --address 10.88.0.3/24`,
+        --disk /var/data.img --size 8MiB --service app --address 10.88.0.3/24 --local /home`,
     );
     await this.edit('/^deadtime/c deadtime = "5s"');
   }
