@@ -4,6 +4,7 @@
  */
 import type { RegisterName } from "../protocol/messages.ts";
 import { ownerLostAt } from "./groups/lease/owner_loss.ts";
+import { silenceTolerance } from "./groups/record/silent_peer.ts";
 import { warmUpLead } from "./groups/warm_up.ts";
 import { heartbeatSpacing } from "./heartbeat.ts";
 import { hasListened, silenceEnds } from "./register/startup_wait.ts";
@@ -40,6 +41,7 @@ function nextDeadline(state: ReadonlyState, groups: Iterable<ReadonlyGroup>): nu
   if (!hasListened(state)) due(silenceEnds(state));
   for (const peer of state.membership.peers.values()) {
     if (peer.lastHeard === null || !isAlive(peer)) continue;
+    if (state.config.volumes.length > 0) due(peer.lastHeard + silenceTolerance(timing));
     due(peer.lastHeard + timing.warntime);
     due(peer.lastHeard + timing.deadtime - warmUpLead(state));
     due(peer.lastHeard + timing.deadtime);

@@ -219,8 +219,13 @@ export type ClusterEffect =
   | { readonly type: "disown"; readonly volume: string; readonly node: string }
   /** The own replica has no writes of its own and may be overwritten, see `groups/record/replica_orders.ts`. */
   | { readonly type: "giveWay"; readonly volume: string }
-  /** The node of the other replica is down, see `groups/record/replica_orders.ts`. */
-  | { readonly type: "peerDown"; readonly volume: string; readonly patience: number }
+  /** The node of the other replica is silent or down, see `groups/record/replica_orders.ts`. */
+  | {
+    readonly type: "peerDown";
+    readonly volume: string;
+    readonly patience: number;
+    readonly isEarly: boolean;
+  }
   /**
    * Pass the group's known-chosen record to its volumes, which need the in-sync set, the epoch and
    * the generation.

@@ -329,6 +329,14 @@ export const VOLUME_OPERATIONS = [
 /** One of {@linkcode VOLUME_OPERATIONS}. */
 export type VolumeOperation = typeof VOLUME_OPERATIONS[number];
 
+/** The heartbeats of the other replica's node have stopped. */
+export interface PeerDown {
+  /** The session ends if a message to that node has also been unanswered for these milliseconds. */
+  readonly patience: number;
+  /** The node is not dead yet, so the session ends only if a client is waiting. */
+  readonly isEarly: boolean;
+}
+
 /** The commands that the cluster and the agent send to a volume. */
 export type ReplicaCommand =
   | {
@@ -370,11 +378,7 @@ export type ReplicaCommand =
   | { readonly type: "disown"; readonly node: string }
   /** No volume of the group has writes of its own on this node: the replica may be overwritten. */
   | { readonly type: "giveWay" }
-  /**
-   * The heartbeats of the other replica's node have stopped. A session ends if a message to that node
-   * has also been unanswered for `patience` milliseconds.
-   */
-  | { readonly type: "peerDown"; readonly patience: number }
+  | { readonly type: "peerDown" } & PeerDown
   /** An operator command, which is answered by `operated`. */
   | { readonly type: "operate"; readonly id: number; readonly what: VolumeOperation } & RepairOrder
   /** Only for a volume with the snapshot layer, which answers by `operated`. */

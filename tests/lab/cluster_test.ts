@@ -29,6 +29,9 @@ const PATIENT = {
   },
 };
 
+/** A passive guest that other tests starve for 2.5 heartbeats would be out of sync at the power cut. */
+const USER_MODE = { ...PLAIN, keepalive: 2 };
+
 const SCENES: Readonly<Record<string, (lab: Lab) => Promise<void>>> = {
   async "the systemd unit runs the agents, and the cluster becomes healthy"(lab) {
     // Breaks when the unit file does not match the agent, or the executable needs something that a
@@ -91,7 +94,7 @@ async function checkFailedGroup(lab: Lab): Promise<void> {
 }
 
 async function play(context: Deno.TestContext, scenes: typeof SCENES): Promise<void> {
-  const lab = await Lab.create(EMULATED ? PATIENT : PLAIN, EMULATED);
+  const lab = await Lab.create(EMULATED ? PATIENT : USER_MODE, EMULATED);
   try {
     for (const [name, scene] of Object.entries(scenes)) {
       const settled = () => lab.settle().then(() => scene(lab));

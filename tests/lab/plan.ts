@@ -33,6 +33,8 @@ export interface Plan {
   readonly lowLoad?: boolean;
   /** The cluster's deadtime in seconds. */
   readonly deadtime: number;
+  /** The interval of heartbeats in seconds. The default is 1, unless the load must be low. */
+  readonly keepalive?: number;
   /** The volume's timeouts, in TOML. The default is a long replication timeout. */
   readonly timeouts?: string;
   /** The group's resources between its volume and its address, in TOML. */
@@ -96,14 +98,14 @@ export const PLAIN: Plan = {
 /** Returns the configuration file that all nodes use. */
 export function configuration(plan: Plan): string {
   const { type, sizeMiB, deadtime, resources, device, ownAddress, installed, store } = plan;
-  const { tables = "", timeouts = 'timeout = "30s"' } = plan;
+  const { keepalive = 1, tables = "", timeouts = 'timeout = "30s"' } = plan;
   const more = store === undefined ? "" : `, store = "${store}"`;
   const isShared = isClusterFileSystem(type);
   return `
 [cluster]
 name = "lab"
 key_file = "/etc/bascule/key"
-${installed || plan.lowLoad ? LOW_LOAD_SETTINGS : 'keepalive = "1s"'}
+${installed || plan.lowLoad ? LOW_LOAD_SETTINGS : `keepalive = "${1000 * keepalive}ms"`}
 deadtime = "${deadtime}s"
 quorum = "majority"
 ${type === "gfs2" ? 'watchdog = { device = "/run/watchdog", timeout = "1m" }' : ""}

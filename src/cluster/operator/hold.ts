@@ -11,6 +11,7 @@ import {
   knownGroup,
   logEvent,
   type ReadonlyState,
+  requestHeartbeat,
 } from "../state/cluster_state.ts";
 import type { PendingCommand, Progress } from "../state/command_state.ts";
 import { isRetrying, type ReadonlyGroup } from "../state/group_state.ts";
@@ -42,6 +43,8 @@ export function hold(state: ClusterState, pending: PendingCommand): Progress {
   const awaited = refusal ?? awaitedFor(state, own, pending.at);
   if (awaited === null) {
     state.restart = "parked";
+    // A node without groups has not asked for a hold yet, which is how a Primary learns of the restart.
+    requestHeartbeat(state);
     const names = own.map(({ config }) => config.name).join(", ");
     const text = `The agent on ${state.self.node} is restarting in ` +
       `place${names && `. These groups keep running: ${names}`}`;

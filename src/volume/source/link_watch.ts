@@ -4,12 +4,14 @@
  * A slow peer is not a dead one. The timeout of an unanswered frame therefore counts from the peer's
  * last progress: an answer to an older frame, or a change of the counter of disk work in its PONGs.
  * A dead peer is not a slow one either, so a silent session ends early if the heartbeats have stopped
- * too.
+ * too. A frame may only be waiting for the peer's disk, so a PING soon follows it and tests the link.
  *
  * All times are milliseconds of the running time.
  */
+import { formatSeconds } from "../../base/format.ts";
 import { Detach, type VolumeContext } from "../context.ts";
 import { OpKind, OpState, type OpTable, PeerState } from "../requests/operations.ts";
+import type { PeerDown } from "../types.ts";
 
 /** A PING is sent if nothing else has been sent for the timeout divided by this number. */
 export const PINGS_PER_TIMEOUT = 4;
@@ -17,6 +19,8 @@ export const PINGS_PER_TIMEOUT = 4;
 const OVERDUE_PER_TIMEOUT = 8;
 /** The number of checks for unacknowledged frames per timeout. Each check scans all operations. */
 const CHECKS_PER_TIMEOUT = 16;
+/** A request counts as waiting after this long. It is a fraction of the shortest `patience`. */
+const WAITING_MS = 100;
 /**
  * The longest wait for the peer after the local disk has finished, as a time and in timeouts. The
  * counter includes the work of other programs, so one request can hang although the counter grows.
@@ -28,9 +32,11 @@ export class LinkWatch {
   readonly #table: OpTable;
   #receivedAt = 0;
   #sentAt = 0;
-  /** When the first message that needs an answer was sent after the last receipt, or Infinity. */
+  /** Since when the peer has sent nothing although it owes an answer, or Infinity. */
   #askedAt = Infinity;
   #pingedAt = 0;
+  /** When the operations were last scanned for frames that a PING must follow. */
+  #scannedAt = 0;
   #checkedAt = 0;
   /** When the oldest unanswered frames were sent, and their number, at the last check. */
   #oldestAt = Infinity;
@@ -42,15 +48,15 @@ export class LinkWatch {
   /** The counter of the last PONG, and when it arrived. */
   #diskWork: number | undefined;
   #diskWorkAt = 0;
-  /** See `ReplicaCommand`. */
-  #down = { until: 0, patience: 0 };
+  /** The cluster's last report, and when it expires. */
+  #down = { until: 0, patience: 0, isEarly: false };
 
   constructor(context: VolumeContext, table: OpTable) {
     this.#context = context;
     this.#table = table;
   }
 
-  /** Whether the cluster has recently reported the peer's node as down. */
+  /** Whether the cluster has recently reported the peer's node as silent or down. */
   get isPeerDown(): boolean {
     return this.#context.running < this.#down.until;
   }
@@ -87,15 +93,15 @@ export class LinkWatch {
     this.#diskWorkAt = this.#context.running;
   }
 
-  /** Handles the cluster's report that the peer's node is down, which is repeated while it holds. */
-  peerDown(patience: number): void {
-    this.#down = { until: this.#context.running + 2 * patience, patience };
+  /** Handles the cluster's report that the peer's node is silent or down. It is repeated while it holds. */
+  peerDown({ patience, isEarly }: PeerDown): void {
+    this.#down = { until: this.#context.running + 2 * patience, patience, isEarly };
   }
 
   /** Returns true if a PING must be sent now. */
   takePing(): boolean {
     const { running, init: { timeout } } = this.#context;
-    const isDue = running - this.#sentAt > timeout / PINGS_PER_TIMEOUT ||
+    const isDue = this.#noticeSilence() || running - this.#sentAt > timeout / PINGS_PER_TIMEOUT ||
       (this.#isOverdue || this.isPeerDown) &&
         running - this.#pingedAt > timeout / OVERDUE_PER_TIMEOUT;
     if (!isDue) return false;
@@ -111,9 +117,15 @@ export class LinkWatch {
       return `no response for ${timeout / 1000} s (timeout)`;
     }
     // A diskless Primary cannot continue without its peer, so it would gain nothing.
-    const isDead = isStreaming && this.isPeerDown && detach === Detach.No &&
-      running - this.#askedAt >= this.#down.patience;
-    return isDead ? `${peerNode} is down, and does not respond on the replication link` : null;
+    if (!isStreaming || !this.isPeerDown || detach !== Detach.No) return null;
+    const { patience, isEarly } = this.#down;
+    if (running - this.#askedAt < patience) return null;
+    if (!isEarly) return `${peerNode} is down, and does not respond on the replication link`;
+    return this.#isClientWaiting
+      ? `${peerNode} has not responded on any link for ${
+        formatSeconds(patience)
+      }, and a client is waiting`
+      : null;
   }
 
   /** Returns the reason to close a session because the link or the peer's disk hangs, or null. */
@@ -141,6 +153,25 @@ export class LinkWatch {
   get #isOverdue(): boolean {
     const { running, init } = this.#context;
     return running - this.#oldestAt > init.timeout / OVERDUE_PER_TIMEOUT;
+  }
+
+  get #isClientWaiting(): boolean {
+    const since = this.#context.now - WAITING_MS;
+    return this.#table.ops.some(({ state, isClientKind, answered, startedAt }) =>
+      state !== OpState.Free && isClientKind && !answered && startedAt <= since
+    );
+  }
+
+  /** Returns true if the peer has gone quiet with frames unanswered, and no PING has followed them. */
+  #noticeSilence(): boolean {
+    const { running } = this.#context;
+    const isPinged = this.#pingedAt > this.#receivedAt;
+    const quietFor = running - Math.max(this.#receivedAt, this.#scannedAt);
+    if (isPinged || quietFor < WAITING_MS) return false;
+    this.#scannedAt = running;
+    const since = Math.max(this.#table.unansweredSince(), this.#receivedAt);
+    this.#askedAt = Math.min(this.#askedAt, since);
+    return running - since >= WAITING_MS;
   }
 
   #findOldest(): void {

@@ -20,6 +20,7 @@ import { watchedInterfaces } from "../conditions/network_facts.ts";
 import { leaderOf } from "../placement/colocation.ts";
 import { gatherFacts } from "../placement/facts.ts";
 import { cannotAttach, onlyUsefulNode } from "../placement/primary_place.ts";
+import { hasFallenSilent } from "../record/silent_peer.ts";
 import { endByForce } from "./stop_group.ts";
 
 /** The node whose replica is about to be removed. */
@@ -63,10 +64,11 @@ function awaitsEvidence(
   if (linked.some((each) => awaitsDiagnosis(state, each))) return true;
   const { timeout = 0, shared } = group.volumes.find(({ name }) => name === request.volume) ?? {};
   // A node that has fallen silent on all links has probably failed itself.
-  const silence = now - membership.peers.get(target.node)!.lastHeard!;
-  if (silence >= Math.max(timeout / 2, 1.5 * keepalive)) return false;
+  const peer = membership.peers.get(target.node)!;
+  if (now - peer.lastHeard! >= Math.max(timeout / 2, 1.5 * keepalive)) return false;
   const age = now - Math.max(request.at - timeout, group.epochBeganAt);
   if (shared && target.isNeeded && age < shared.attachTimeout + deadtime) return true;
+  if (hasFallenSilent(state, group, peer)) return false;
   const doubtful = linked.filter((each) => !hasWorkedSince(state, each, request.at - timeout / 2));
   if (linked.length > 0 && doubtful.length === 0) return false;
   return age < pingTime(state, group) ||
