@@ -74,6 +74,7 @@ import { createReplica } from "./hardware/replica.ts";
 import { StoreDisk } from "./hardware/store_disk.ts";
 import { Fences } from "./machine/fences.ts";
 import { Machine } from "./machine/machine.ts";
+import { endWithPassiveNode } from "./passive_ending.ts";
 import { type Trace, World } from "./world.ts";
 import { SharedClient } from "./shared_client.ts";
 import { SnapshotUser } from "./snapshot_user.ts";
@@ -287,6 +288,7 @@ function runPhases(world: World, injector: Injector, faults: readonly TimedFault
   const recovery = recover(world, injector, volumes);
   snapshots?.finish();
   if (!options.lasting) endWorld(world);
+  if (options.theme === "stalls") endWithPassiveNode(world);
   return recovery;
 }
 

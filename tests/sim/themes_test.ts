@@ -29,6 +29,7 @@ const REACHES: Readonly<Record<Theme, readonly Rule[]>> = {
   sick: ["read-repaired", "corruption-repaired", "verify-differs", "data-lost"],
   copies: ["rollback", "snapshot-incomplete", "corruption-repaired"],
   commits: ["session-lost", "shrink", "grow"],
+  stalls: ["session-lost", "shrink", "grow"],
   retries: ["retrying", "retry-failed"],
   guarded: ["config"],
   instances: ["instance-waits"],

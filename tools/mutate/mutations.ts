@@ -19,6 +19,7 @@ import { RESTART_MUTATIONS } from "./restart_mutations.ts";
 import { RESYNC_MUTATIONS } from "./resync_mutations.ts";
 import { REUNION_MUTATIONS } from "./reunion_mutations.ts";
 import { SNAPSHOT_MUTATIONS } from "./snapshot_mutations.ts";
+import { STALL_MUTATIONS } from "./stall_mutations.ts";
 import { TURN_MUTATIONS } from "./turn_mutations.ts";
 import { VOLUME_MUTATIONS } from "./volume_mutations.ts";
 import { VOTER_MUTATIONS } from "./voter_mutations.ts";
@@ -51,4 +52,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REUNION_MUTATIONS,
   ...INTEGRITY_MUTATIONS,
   ...EARLY_FLUSH_MUTATIONS,
+  ...STALL_MUTATIONS,
 ].sort((one, other) => one.number - other.number);

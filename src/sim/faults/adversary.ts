@@ -55,6 +55,7 @@ const AMBUSHES: readonly FaultName[] = [
   "pauseMain",
   "pauseWorker",
   "freeze",
+  "stall",
   "slowDisk",
   "diskHang",
   "heal",

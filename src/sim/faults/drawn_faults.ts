@@ -11,6 +11,7 @@ import { ownerOf, settledVariant } from "../checks/health.ts";
 import type { SeededRandom } from "../ground/seeded_random.ts";
 import { CHECKS, hasNode, ROLE } from "../ground/configuration.ts";
 import type { FaultName } from "../ground/fault_kinds.ts";
+import { toleranceOf } from "../ground/options.ts";
 import { EIO, ENOSPC } from "../hardware/disk.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { World } from "../world.ts";
@@ -93,6 +94,13 @@ const DRAWS: Readonly<Record<FaultName, Draw>> = {
   pauseWorker: ({ node, during }) => [
     { fault: "pause", node, threads: "worker", for: during(0.01, 3) },
   ],
+  // The machine or its network stands still for about as long as a Primary waits for it.
+  stall: ({ node, world, random }) => {
+    const length = toleranceOf(world.options) * random.between(0.5, random.pick([1.5, 3]));
+    return random.is(0.5)
+      ? [{ fault: "pause", node, threads: "both", for: length }]
+      : [{ fault: "cut", routes: [`${node}-*`], for: length }];
+  },
   freeze: ({ node, random, during }) => [
     { fault: "freeze", node, for: during(0.01, random.pick([1, 4])) },
   ],

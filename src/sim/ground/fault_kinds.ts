@@ -20,6 +20,7 @@ export const THEMED_FAULTS = [
   "repair",
   "rottenCopy",
   "breaks",
+  "stall",
 ] as const;
 
 /** All kinds of fault that can be generated randomly. */

@@ -362,6 +362,16 @@ function ofMode(seed: number, options: Options): Options {
   return { ...pair, power: "many", volatileCache: true };
 }
 
+/** The milliseconds after which a simulated data plane runs its timers. */
+export function tickPeriod({ deadtime }: Options): number {
+  return Math.max(40, deadtime / 40);
+}
+
+/** The milliseconds for which the protocol lets a Primary wait for a silent passive node. */
+export function toleranceOf({ deadtime, keepalive }: Options): number {
+  return Math.max(deadtime / 6, 2.5 * keepalive, 500);
+}
+
 /** Formats the options as one line for a failure report. */
 export function describeOptions(options: Options): string {
   const { weights, ...rest } = options;

@@ -31,6 +31,7 @@ export const THEMES = [
   "copies",
   "commits",
   "retries",
+  "stalls",
 ] as const;
 
 /** The subject of a world. */
@@ -250,6 +251,7 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
   sick: sickDisks,
   copies: rottenCopies,
   commits: regularCommits,
+  stalls: shortStalls,
   volumes: (random) => ({
     layout: random.pick([TWO_VOLUMES, TWO_VOLUMES, TWO_VOLUMES, ...TWO_GROUPS]),
     slowStart: random.pick([0, 2, 2]),
@@ -326,6 +328,26 @@ function regularCommits(random: SeededRandom): Sketch {
       ...["replicationCut", "pauseWorker", "diskError", "diskHang"] as const,
       ...disks,
     ],
+  };
+}
+
+/** Heartbeats are frequent and the clients busy, so that a Primary drops its peer long before `deadtime`. */
+function shortStalls(random: SeededRandom): Sketch {
+  const deadtime = random.pick([2000, 3000, 3000, 6000]);
+  const shared = random.is(0.2);
+  return {
+    layout: shared ? WEB : random.pick([WEB, WEB, TWO_VOLUMES, ...TWO_GROUPS]),
+    shared,
+    deadtime,
+    keepalive: deadtime / random.pick([10, 15]),
+    protocol: shared ? "C" : random.pick(["A", "C", "C", "C"] as const),
+    ping: random.pick([0, 0, 2]),
+    power: random.pick(["none", "many"] as const),
+    guards: random.is(0.3),
+    think: deadtime / 20,
+    faultInterval: deadtime * random.pick([0.5, 1]),
+    always: ["stall"],
+    sometimes: [...OUTAGES, ...STALLS, "power", "move", "restart"],
   };
 }
 

@@ -15,6 +15,7 @@ import type { Volume } from "../../volume/volume.ts";
 import type { BlockSums } from "../../wire/block_frames.ts";
 import type { ControlMessage } from "../../wire/link_frames.ts";
 import { type DataHeader, NO_HEAD } from "../../wire/replication.ts";
+import { tickPeriod } from "../ground/options.ts";
 import { SeededRandom } from "../ground/seeded_random.ts";
 import { EXACT_SUMS, gatherValues, valueDigest, valueSums } from "../hardware/block_values.ts";
 import type { Complete, Disk } from "../hardware/disk.ts";
@@ -167,7 +168,7 @@ export class DataPlane implements VolumeIo, Listener {
   #tickLater(): void {
     const { machine } = this;
     const { world } = machine;
-    const period = Math.max(40, world.options.deadtime / 40) / machine.rate;
+    const period = tickPeriod(world.options) / machine.rate;
     world.schedule.after(Math.max(period, machine.worker.heldUntil - world.now), () => {
       if (this.#over || machine.agent !== this.#shell.agent) return;
       if (world.now >= machine.worker.heldUntil) {
