@@ -17,7 +17,7 @@ done
 
 case $name in
 '' | -* | overview | nbd | replication | engine) exec tools/deno run -A tools/bench/main.ts "$@" ;;
-commit | connections | failover | flush | jitter | scale | switchover) file=$name/main.ts ;;
+commit | connections | failover | flush | jitter | recovery | scale | switchover) file=$name/main.ts ;;
 backups | costs | memory | origin | resync | scrub | shared | snapshots | start | terabyte) file=$name.ts ;;
 idle) file=scale/idle.ts ;;
 al) file=volume_settings.ts ;;

@@ -14,6 +14,7 @@ import { PLAIN, type Plan } from "../plan.ts";
 import { startDrbd } from "./contenders.ts";
 import { compareDatabases } from "./database.ts";
 import { compareJournalCommits } from "./journal.ts";
+import { comparePauses } from "./pause.ts";
 import { compareResyncs } from "./resync.ts";
 import { compareWrites, showCounts, showDurability, warmUp } from "./writes.ts";
 
@@ -29,6 +30,9 @@ export const BENCH: Plan = {
   packages: ["fio", "drbd-utils", "postgresql-15", "dash", "sqlite3"],
 };
 
+/** The times that `bascule init` writes. The load of the other parts would cause failovers with them. */
+const ALERT: Plan = { ...BENCH, keepalive: 0.2, deadtime: 3, timeouts: "" };
+
 /** The parts of the benchmark by name, in the order in which they run. */
 export const PARTS: Readonly<Record<string, (lab: Lab, rounds: number) => Promise<void>>> = {
   async counts(lab) {
@@ -43,6 +47,7 @@ export const PARTS: Readonly<Record<string, (lab: Lab, rounds: number) => Promis
     printLine(`Medians of ${fewer} rounds`);
     return compareResyncs(lab, fewer);
   },
+  pause: comparePauses,
 };
 
 /** Runs the named parts, or all if none is named, on newly created guests. */
@@ -51,21 +56,23 @@ export async function bench(
   rounds: number,
   emulated: boolean,
 ): Promise<void> {
-  const lab = await Lab.create(BENCH, emulated);
-  try {
-    await lab.withLogsOnFailure(async () => {
-      await lab.settle();
-      await startDrbd(lab);
-      const processors = (await lab.a.must("nproc")).trim();
-      printLine(`${emulated ? "QEMU" : "User-mode Linux"}; processors per server: ${processors}`);
-      await warmUp(lab);
-      printLine(`Medians of ${rounds} rounds, with the range of the ratios`);
-      for (const [name, measure] of Object.entries(PARTS)) {
-        if (parts.length === 0 || parts.includes(name)) await measure(lab, rounds);
-      }
-      printLine(`Load ${Deno.loadavg()[1]!.toFixed(1)} on ${navigator.hardwareConcurrency} cores`);
-    });
-  } finally {
-    await lab.remove();
+  const wanted = Object.keys(PARTS).filter((name) => parts.length === 0 || parts.includes(name));
+  for (const [plan, names] of Map.groupBy(wanted, (name) => name === "pause" ? ALERT : BENCH)) {
+    const lab = await Lab.create(plan, emulated);
+    try {
+      await lab.withLogsOnFailure(async () => {
+        await lab.settle();
+        await startDrbd(lab);
+        const processors = (await lab.a.must("nproc")).trim();
+        printLine(`${emulated ? "QEMU" : "User-mode Linux"}; processors per server: ${processors}`);
+        if (plan === BENCH) await warmUp(lab);
+        printLine(`Medians of ${rounds} rounds, with their range or that of the ratios`);
+        for (const name of names) await PARTS[name]!(lab, rounds);
+        const load = Deno.loadavg()[1]!.toFixed(1);
+        printLine(`Load ${load} on ${navigator.hardwareConcurrency} cores`);
+      });
+    } finally {
+      await lab.remove();
+    }
   }
 }
