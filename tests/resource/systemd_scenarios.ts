@@ -42,17 +42,22 @@ const scenarios: Readonly<Record<string, () => Promise<void>>> = {
       `echo bad directive; echo no such disk; until ${isStored}; do sleep 0.1; done; exit 3`;
     const { kind, context } = unit("web.service", [
       "Type=forking",
-      `ExecStart=/bin/sh -c '${script}'`,
+      `ExecStart=/bin/sh -c 'echo start >>/run/starts; ${script}'`,
+      // A busy machine cannot reach the default limit of five starts in 10 s.
+      "StartLimitBurst=1",
+      "StartLimitInterval=1h",
     ]);
     // Repeat the start beyond systemd's start limit.
-    for (let time = 0; time < 8; time++) {
+    for (let time = 0; time < 2; time++) {
       await assert.rejects(
         kind.start(never()),
         /web\.service is failed \(failed\), result exit-code.*last output: no such disk$/,
       );
     }
+    // A refused start leaves the result and the journal of the previous one.
+    assert.equal(await Deno.readTextFile("/run/starts"), "start\nstart\n");
     // The cause often precedes the last line of the journal.
-    assert.equal(context.lines.filter((line) => line.endsWith(": bad directive")).length, 8);
+    assert.equal(context.lines.filter((line) => line.endsWith(": bad directive")).length, 2);
 
     // systemd does not wait for a simple service. On a busy machine, it may live long enough to
     // count as started.

@@ -92,6 +92,11 @@ interface Options {
   readonly needs?: readonly string[];
 }
 
+/** Runs its arguments. After a timeout, it shows what they were waiting for. */
+const EXPLAIN_TIMEOUT = `"$@"; code=$?
+  [ $code != 124 ] || { cat /proc/loadavg; ps axf; systemctl list-jobs; journalctl -n 30; }
+  exit $code`;
+
 let launcher: Promise<Uint8Array> | undefined;
 
 /**
@@ -113,7 +118,8 @@ export function systemdTest(
       await Deno.writeFile(built, await (launcher ??= compileLauncher()));
       const program = new URL(file, import.meta.url).pathname;
       const run = [Deno.execPath(), "run", "-A", "--quiet", program, ...args];
-      const command = ["timeout", `${seconds}`, "env", `BASCULE_LAUNCHER=${built}`, ...run];
+      const timed = ["timeout", `${seconds}`, "env", `BASCULE_LAUNCHER=${built}`, ...run];
+      const command = ["sh", "-c", EXPLAIN_TIMEOUT, "sh", ...timed];
       const { code, said } = await outputOf(await besideSystemd(system ?? "this machine", command));
       assert.equal(code, 0, said);
       judge?.(said);
