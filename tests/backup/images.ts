@@ -25,12 +25,13 @@ export function changed(bytes: Uint8Array, ...offsets: number[]): Uint8Array {
  * Returns a backup source for `bytes`. With `older`, it also reports the changes since that image.
  */
 export function sourceOf(bytes: Uint8Array, older: Uint8Array | null = null): Source {
+  const copyOf = (at: number, length: number) => new Uint8Array(bytes.subarray(at, at + length));
   return {
-    read: (at, length) => Promise.resolve(bytes.subarray(at, at + length)),
+    read: (at, length) => Promise.resolve(copyOf(at, length)),
     readChanges: older &&
       ((at, length) =>
         Promise.resolve(
-          differences(bytes.subarray(at, at + length), older.subarray(at, at + length)),
+          differences(copyOf(at, length), older.subarray(at, at + length)),
         )),
   };
 }

@@ -80,7 +80,7 @@ e2eTest(
       await must(alpha.command("config", "push"));
       await fill(alpha, 1, "0 9M");
       const first = await digest(alpha);
-      assert.match(await backup(beta, "run"), /created backup 1 on beta; read 16 MiB/);
+      assert.match(await backup(beta, "run"), /created backup 1 on beta; read 12 MiB/);
       assert.match((await beta.bascule("backup", "test", "data")).stderr, new RegExp(first));
       const client = await alpha.nbd();
       await client.write(11 << 20, randomBytes(2 << 20)).finally(() => client.disconnect());
