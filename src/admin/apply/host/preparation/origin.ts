@@ -98,7 +98,8 @@ export function describeServices(
       ...{ trees, units, instanceFolders: instanceFolders(units, roots) },
       room: MAX_ITEMS - SPARE_ITEMS - Math.max(items.length, roots.length),
       packages: await database?.installed() ?? [],
-      files: await listOriginFiles(subject.mounts, database),
+      // The scripts of the configuration are copied with it.
+      files: await listOriginFiles([...subject.mounts, ...covered], database),
     };
     return {
       ...{ group: name, origin, files, roots, present, machine, architecture: Deno.build.arch },
