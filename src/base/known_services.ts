@@ -28,6 +28,7 @@ interface Product {
 }
 
 const MAILBOXES = { path: "/var/mail", content: "the mailboxes of local users" };
+const MAIL_ACCESS = ["imap", "imaps", "pop3", "pop3s"];
 
 const PRODUCTS: readonly Product[] = [
   {
@@ -41,11 +42,8 @@ const PRODUCTS: readonly Product[] = [
     builtIn: MAILBOXES,
     ownFiles: ["mailname", "aliases.db", "postfix/*.db"],
   },
-  {
-    name: /^(dovecot|cyrus(-imapd)?|courier-imap)$/,
-    schemes: ["imap", "imaps", "pop3", "pop3s"],
-    builtIn: MAILBOXES,
-  },
+  { name: /^(dovecot|courier-imap)$/, schemes: MAIL_ACCESS, builtIn: MAILBOXES },
+  { name: /^cyrus(-imapd)?$/, schemes: MAIL_ACCESS },
   {
     name: /^(named(-chroot)?|bind9?|unbound|nsd|knot|pdns(-recursor)?|dnsmasq)$/,
     schemes: ["dns"],
