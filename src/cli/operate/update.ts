@@ -134,5 +134,5 @@ function stoppedText(error: CommandError, progress: Progress | null, again: stri
   const state = node === undefined || error instanceof NodeNeeded || error instanceof TakenOver
     ? ""
     : ` at the step "${step}" of ${node}. A data node stays in standby mode meanwhile`;
-  return `${error.message}.\nThe update has stopped${state}. Fix the cause, then ${again}`;
+  return `${error.message}.\nThe update has stopped${state}. Fix the cause, then ${again}.`;
 }
