@@ -9,7 +9,7 @@ previous=
 for word; do
   shift
   case "$previous $word" in
-  '--against release' | '--agents release') word=$(tools/deno run -A tools/bench/release.ts $form) ;;
+  '--against release' | '--agents release' | '--commands release') word=$(tools/deno run -A tools/bench/release.ts $form) ;;
   esac
   set -- "$@" "$word"
   previous=$word
@@ -18,7 +18,7 @@ done
 case $name in
 '' | -* | overview | nbd | replication | engine) exec tools/deno run -A tools/bench/main.ts "$@" ;;
 commit | connections | failover | flush | jitter | recovery | scale | switchover) file=$name/main.ts ;;
-backups | costs | memory | origin | resync | scrub | shared | snapshots | start | terabyte) file=$name.ts ;;
+backups | costs | memory | origin | resync | scrub | shared | size | snapshots | start | terabyte) file=$name.ts ;;
 idle) file=scale/idle.ts ;;
 al) file=volume_settings.ts ;;
 *)
