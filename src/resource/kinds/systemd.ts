@@ -75,6 +75,7 @@ export class SystemdKind implements ResourceKind {
     if (text === null) [state = state] = await settled([state], signal);
     if (isUp(state)) return await health.confirmStart(unit, state, signal, this.#isInherited);
     const says = await health.describe(unit, state);
+    if (says === whyNoUnit(unit, state.LoadState)) throw new FaultError(says, PUBLIC);
     // If the unit itself has failed, systemctl only refers to the journal.
     const isExplained = state.LoadState !== "loaded" || state.ActiveState === "failed";
     throw new Error(text === null || isExplained ? says : `${says}; ${text}`);

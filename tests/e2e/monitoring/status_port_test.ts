@@ -275,7 +275,8 @@ long(e2eTest)(
       const domain = Deno.readTextFileSync(`${directory}/guest.xml`);
       Deno.writeTextFileSync(`${directory}/guest.xml`, domain.replace("</domain>", argument));
       cluster.reconfigure(["[groups.web]\n", STATUS]);
-      await cluster.start();
+      await cluster.createVolumes();
+      for (const node of cluster.nodes) node.start();
       const shows = (text: string) =>
         cluster.until(`all ports show "${text}"`, async () => {
           const all = await Promise.all(

@@ -185,33 +185,41 @@ async function play(engine: string, folder: string): Promise<void> {
 const FAILING = {
   oneshot: ['"systemd:oneshot"', /systemd:oneshot did not start \(exit code 45\)/],
   daemon: ['"systemd:daemon"', /systemd:daemon[^"]* \(exit code 46\)/],
-  box: ['"container:box"', /container:box[^"]* \(exit code 47\)/],
-  entry: ['"container:entry"', /container:entry did not start \(/],
-  unit: ['"systemd:absent"', /unit absent.service does not exist. Install the package/],
-  absent: ['"container:absent"', /container absent does not exist. Create it/],
+  box: ['name = "box"', /container:box[^"]* \(exit code 47\)/],
+  entry: ['name = "entry"', /container:entry did not start \(/],
+  unit: ['"systemd:absent"', /did not start: unit absent.service does not exist. Install/],
+  absent: ['name = "absent"', /did not start: container absent does not exist. Create it/],
 } as const;
 
 /** Units and containers print a secret and fail, while a client reads the status port. */
 async function disclose(engine: string, folder: string): Promise<void> {
   await using one = await boot("node1", engine, folder);
-  const groups = Object.entries(FAILING).map(([name, [resource]]) => {
-    const table = resource.replace(/"container:(.*)"/, '{ kind = "container", name = "$1" }');
-    return `[groups.${name}]\nresources = [${table.replace("}", `, engine = "${engine}" }`)}]\n`;
+  const groups = Object.entries(FAILING).map(([name, [text]]) => {
+    const container = `{ kind = "container", engine = "${engine}", ${text} }`;
+    const resource = text.startsWith("name") ? container : text;
+    return `[groups.${name}]\nnodes = ["node1"]\nresources = [${resource}]\n`;
   });
-  const cluster = configuration(folder, engine).split("[groups.")[0]!
-    .replace(/10\.0\.0\./g, "127.0.0.").replace("quorum", 'initdead = "20s"\nquorum');
+  // All agents run on one machine, and the first one gets the status port.
+  const cluster = configuration(folder, engine).split("[groups.")[0]!.replaceAll("/10.", "/127.");
   const port = '[status]\nlisten = "127.0.0.1:6943"\n';
   await Deno.writeTextFile(`${folder}/bascule.toml`, [cluster, port, ...groups].join(""));
-  const prints = (code: number) => `sh -c 'sleep 2; echo ${MARKER}-${code}; exit ${code}'`;
+  const prints = (code: number) => `sh -c 'sleep 1; echo ${MARKER}-${code}; sleep 1; exit ${code}'`;
   await one.sh(`cd /etc/systemd/system
     echo "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=${prints(45)}" >oneshot.service
-    echo "[Service]\nDescription=${MARKER}\nExecStart=${prints(46)}" >daemon.service
+    echo "[Service]\nExecStart=${prints(46)}" >daemon.service
     ${engine} create --network none --name box localhost/shop:1 ${prints(47)}
     ${engine} create --network none --name entry localhost/shop:1 /${MARKER}-entry
-    systemctl daemon-reload; systemctl start bascule@node1
+    systemctl daemon-reload; systemctl start systemd-journald bascule@node1
     until grep -q 'status port is listening' ${folder}/node1.log; do sleep 0.1; done
-    systemctl start bascule@witness`);
+    systemctl start bascule@node2 bascule@witness`);
   const command = readingCommand("127.0.0.1", 6943, Object.keys(FAILING));
+  for (const end of [45, 46, 47, "entry"]) {
+    const isShown = async () => (await one.bascule("health")).stdout.includes(`${MARKER}-${end}`);
+    await until(`root sees the text ${end}`, async () => {
+      assertWithoutMarker(await one.exec(command));
+      return await isShown();
+    }, 500);
+  }
   for (const [, pattern] of Object.values(FAILING)) {
     await until(`the port shows ${pattern}`, async () => {
       const served = await one.exec(command);
@@ -219,8 +227,6 @@ async function disclose(engine: string, folder: string): Promise<void> {
       return pattern.test(served);
     }, 500);
   }
-  const { stdout } = await one.bascule("health");
-  for (const end of [45, 46, 47, "entry"]) assert.ok(stdout.includes(`${MARKER}-${end}`), stdout);
 }
 
 async function withStack(engine: string, scenario: typeof play): Promise<void> {
