@@ -17,7 +17,12 @@ const PASSWORDS = "/etc/mosquitto/passwd";
 const GROUPS = [GROUP, "broker", "cache"];
 const SERVER_IDS = "systemctl show -P MainPID postgresql@15-main mosquitto redis-server";
 
-const isHealthy: Condition = ({ health }) => health?.verdict === "OK" && !health.problems.length;
+/** The verdict alone would also be OK before the comparison, and in the first minutes of a difference. */
+const isHealthy: Condition = ({ health, comparison = [] }) =>
+  health?.verdict === "OK" && comparison.length === GROUPS.length &&
+  comparison.every(({ nodes, differences, gaps }) =>
+    nodes.length === 2 && differences.length + gaps.length === 0
+  );
 
 /** The broker and the cache have no volume. The administrator has installed the cache on both nodes. */
 async function create(cluster: Cluster): Promise<void> {

@@ -201,7 +201,8 @@ long(siteTest)("the copy of a group makes later files and accounts equal", async
   const unattended = await admin.site.run("node1", `${COPY} --yes`);
   assert.match(unattended.stdout, /main.conf, which is NEWER[^]*set aside \/etc\/post\/later.conf/);
   assert.match(unattended.stderr, /could undo later changes on node2/);
-  await admin.sh("node1", `! { ${answering("no")}; }`);
+  await admin.sh("node1", "mkdir -p /dev/pts; mount -t devpts pts /dev/pts; ln -s pts/ptmx /dev/");
+  assert.match((await admin.site.run("node1", answering("no"))).stdout, /Type yes[^]*nothing was/);
   assert.equal(await admin.sh("node2", state), before);
   await admin.sh("node1", answering("yes"));
   assert.equal(await admin.sh("node2", state), await admin.sh("node1", state));
