@@ -59,7 +59,7 @@ test("a view fetches only what is read, and keeps writes in a bounded overlay", 
   await save(repository, original);
   let fetched = 0;
   const counting = { get: (sum: string) => (fetched++, repository.get(sum)) };
-  const limits = { cachedRanges: 1, overlayBytes: 4 * 4096 };
+  const limits = { rangesInMemory: 1, rangesInFile: 0, overlayBytes: 4 * 4096 };
   using view = new BackupView(counting, await repository.manifest(1), limits);
   for (const [offset, expected] of [[0, 1], [9000, 1], [RANGE_BYTES, 2], [0, 3]] as const) {
     await view.read(offset, 10);

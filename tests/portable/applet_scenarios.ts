@@ -92,9 +92,8 @@ export const SCENARIOS: Record<string, (...args: string[]) => Promise<void>> = {
   },
 
   async "a backup can be attached as a file"(_device, path) {
-    const read = (_offset: number, length: number) =>
-      Promise.resolve(new Uint8Array(length).fill(65));
-    await using file = new FuseFile({ size: 4, read, write: () => Promise.resolve() });
+    const readInto = (_offset: number, target: Uint8Array) => Promise.resolve(void target.fill(65));
+    await using file = new FuseFile({ size: 4, readInto, write: () => Promise.resolve() });
     await sh(path, ": >image");
     await file.mount(`${path}/image`);
     assert.equal(await sh(path, "cat image; umount -i -c image"), "AAAA");

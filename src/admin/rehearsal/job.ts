@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { statfsSync } from "node:fs";
 import type { RehearsalOrder } from "../../agent/rehearsal/rehearsal_process.ts";
 import { takeTogether } from "../../api/snapshot_sets.ts";
 import { storeOf, subjectOf } from "../../api/snapshots.ts";
@@ -15,7 +14,8 @@ import {
   runTrial,
   type TrialImage,
 } from "../../backup/attach/trial.ts";
-import { BackupView, LIMITS, overlayDirectory, WritableView } from "../../backup/attach/view.ts";
+import { scratchSpace } from "../../backup/attach/scratch_file.ts";
+import { BackupView, LIMITS, WritableView } from "../../backup/attach/view.ts";
 import { openExport } from "../../backup/jobs/source.ts";
 import { withBackups } from "../../backup/jobs/trial.ts";
 import { incompleteText } from "../../backup/lost.ts";
@@ -31,7 +31,6 @@ import { describeMachine, isShortOfMemory, whyNoSandbox } from "./machine.ts";
 import { sandboxCommand } from "./sandbox.ts";
 import type { ServiceMessage, ServiceOrder } from "./services.ts";
 
-const SNAPSHOT_RANGE_BYTES = 128 << 10;
 const MEMORY_INTERVAL_MS = 250;
 /** The longest line from the sandbox, in characters. */
 const MESSAGE_LENGTH = 65_536;
@@ -73,9 +72,7 @@ async function rehearse(channel: Channel): Promise<RehearsalResult> {
   const selection = { config: config.file, loaded: config, node, paths: config.paths };
   const subjects = volumes.map((volume) => subjectOf({ ...selection, volume }));
   // The changes must not fill the file system, which often contains the agent's state too.
-  const { bavail, bsize } = statfsSync(overlayDirectory());
-  const overlayBytes = Math.min(LIMITS.overlayBytes, bavail * bsize / 2 / volumes.length);
-  const limits = { ...LIMITS, overlayBytes };
+  const overlayBytes = Math.min(LIMITS.overlayBytes, scratchSpace() / 2 / volumes.length);
   if (source === "backup") {
     const terminal = { printLine: report, printError: report, confirm: () => {} };
     const choice = { volume: volumes[0]!, group: volumes.length > 1 };
@@ -85,7 +82,7 @@ async function rehearse(channel: Channel): Promise<RehearsalResult> {
       for (const { place: { volume }, repository, backup: { id } } of backups) {
         const manifest = await repository.manifest(id);
         if (manifest.head.lost) throw new Error(incompleteText(id, manifest.head.lost));
-        views.set(volume, new BackupView(repository, manifest, limits));
+        views.set(volume, new BackupView(repository, manifest, { ...LIMITS, overlayBytes }));
         report(`volume:${volume}: opened backup ${id}`);
       }
       result = await runSandbox(channel, views);
@@ -96,9 +93,9 @@ async function rehearse(channel: Channel): Promise<RehearsalResult> {
     await takeTogether(subjects, "create", snapshot);
     for (const subject of subjects) {
       const connection = await openExport(subject, snapshot);
-      const [size, rangeBytes] = [connection.info.size, SNAPSHOT_RANGE_BYTES];
-      const range = (start: number) => connection.read(start, Math.min(rangeBytes, size - start));
-      views.set(subject.volume.name, new WritableView({ size, rangeBytes, range }, limits));
+      const { size } = connection.info;
+      const read = (offset: number, into: Uint8Array) => connection.read(offset, into.length, into);
+      views.set(subject.volume.name, new WritableView({ size, read }, overlayBytes));
       report(`volume:${subject.volume.name}: took a snapshot`);
     }
   } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Makes a backup usable as a disk without restoring it. This file fetches its ranges on demand, and
- * `nbd_server.ts` exports the result.
+ * Makes a backup usable as a disk without restoring it. `range_cache.ts` fetches its ranges on demand,
+ * and `nbd_server.ts` exports the result.
  *
  * Writes go to a temporary overlay, so that a file system can replay its journal. They never reach
  * the repository.
@@ -11,19 +11,20 @@ import { writeAt } from "../../os/disk/durable_file.ts";
 import { type Image, readFrom } from "../image.ts";
 import { spanText, touches } from "../lost.ts";
 import type { Manifest } from "../manifest.ts";
-import { assemble, BackupError, RANGE_BYTES } from "../patch.ts";
+import { BackupError } from "../patch.ts";
 import type { Repository } from "../repository.ts";
+import { RangeCache } from "./range_cache.ts";
+import { openScratchFile } from "./scratch_file.ts";
 
 const BLOCK = 4096;
-/** The overlay has room for the largest journal of XFS, but does not grow with the volume. */
-export const LIMITS = { cachedRanges: 16, overlayBytes: 2 ** 32 };
+/** The overlay has room for the largest journal of XFS. No limit grows with the volume. */
+export const LIMITS = { rangesInMemory: 16, rangesInFile: 512, overlayBytes: 2 ** 32 };
 
 /** The data underneath a view. */
 interface Base {
   readonly size: number;
-  readonly rangeBytes: number;
-  readonly lost?: Manifest["head"]["lost"];
-  range(start: number): Promise<Uint8Array>;
+  /** Fills `target`. Calls never overlap. */
+  read(offset: number, target: Uint8Array): Promise<unknown>;
 }
 
 /** A backup or a snapshot with its overlay. Requests are served in the order of their arrival. */
@@ -33,18 +34,16 @@ export class WritableView implements Image, Disposable {
   /** Receives the reason for each failed request, which the kernel reports only as an I/O error. */
   onError: (why: string) => void = () => {};
   readonly #base: Base;
-  readonly #limits: typeof LIMITS;
-  /** The ranges by their offsets. The least recently used one comes first. */
-  readonly #cache = new Map<number, Uint8Array>();
+  readonly #overlayBytes: number;
   /** The slot in the overlay for each block that was written. */
   readonly #slots = new Map<number, number>();
   #overlay: Deno.FsFile | null = null;
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(base: Base, limits: typeof LIMITS) {
+  constructor(base: Base, overlayBytes: number) {
     this.size = base.size;
     this.#base = base;
-    this.#limits = limits;
+    this.#overlayBytes = overlayBytes;
   }
 
   [Symbol.dispose](): void {
@@ -53,87 +52,83 @@ export class WritableView implements Image, Disposable {
 
   async read(offset: number, length: number): Promise<Uint8Array> {
     const data = new Uint8Array(length);
-    await this.#forEachBlock(offset, length, async (block, skip, at, count) => {
-      data.set((await this.#block(block)).subarray(skip, skip + count), at);
-    });
+    await this.readInto(offset, data);
     return data;
   }
 
+  /** Fills all of `target`. */
+  readInto(offset: number, target: Uint8Array): Promise<void> {
+    return this.#inOrder(() => this.#read(offset, target));
+  }
+
   write(offset: number, data: Uint8Array): Promise<void> {
-    return this.#forEachBlock(offset, data.length, async (block, skip, at, count) => {
-      const slot = this.#slots.get(block) ?? this.#slots.size;
-      if (slot * BLOCK >= this.#limits.overlayBytes) {
-        throw new BackupError(`the temporary copy accepts only ${slot * BLOCK} bytes of changes`);
+    return this.#inOrder(async () => {
+      for (let at = 0, count; at < data.length; at += count) {
+        const skip = (offset + at) % BLOCK;
+        const start = offset + at - skip;
+        count = Math.min(BLOCK - skip, data.length - at);
+        let content = data.subarray(at, at + count);
+        if (count < BLOCK) {
+          content = new Uint8Array(Math.min(BLOCK, this.size - start));
+          await this.#read(start, content);
+          content.set(data.subarray(at, at + count), skip);
+        }
+        this.#store(start / BLOCK, content);
       }
-      const content = new Uint8Array(BLOCK);
-      if (count < BLOCK) content.set(await this.#block(block));
-      content.set(data.subarray(at, at + count), skip);
-      writeAt(this.#overlay ??= openNameless(), slot * BLOCK, content);
-      this.#slots.set(block, slot);
     });
   }
 
-  /** `count` bytes at `skip` within the block correspond to those at `at` within the request. */
-  #forEachBlock(
-    offset: number,
-    length: number,
-    work: (block: number, skip: number, at: number, count: number) => Promise<void>,
-  ): Promise<void> {
-    const done = this.#last.then(async () => {
-      for (let at = 0, count; at < length; at += count) {
-        const skip = (offset + at) % BLOCK;
-        count = Math.min(BLOCK - skip, length - at);
-        await work((offset + at - skip) / BLOCK, skip, at, count);
-      }
-    });
+  #inOrder(work: () => Promise<void>): Promise<void> {
+    const done = this.#last.then(work);
     this.#last = done.catch((error) => this.onError(error.message));
     return done;
   }
 
-  async #block(block: number): Promise<Uint8Array> {
-    const slot = this.#slots.get(block);
-    if (slot !== undefined) return readFrom(this.#overlay!, slot * BLOCK, BLOCK);
-    if (touches(this.#base.lost, block * BLOCK, BLOCK)) {
-      const bytes = spanText({ offset: block * BLOCK, length: BLOCK });
-      throw new BackupError(`bytes ${bytes} were unreadable when the backup was made`);
+  #store(block: number, content: Uint8Array): void {
+    const slot = this.#slots.get(block) ?? this.#slots.size;
+    if (slot * BLOCK >= this.#overlayBytes) {
+      throw new BackupError(`the temporary copy accepts only ${slot * BLOCK} bytes of changes`);
     }
-    const within = block * BLOCK % this.#base.rangeBytes;
-    return (await this.#range(block * BLOCK - within)).subarray(within, within + BLOCK);
+    writeAt(this.#overlay ??= openScratchFile(), slot * BLOCK, content);
+    this.#slots.set(block, slot);
   }
 
-  async #range(start: number): Promise<Uint8Array> {
-    const cache = this.#cache;
-    const range = cache.get(start) ?? await this.#base.range(start);
-    cache.delete(start);
-    cache.set(start, range);
-    if (cache.size > this.#limits.cachedRanges) cache.delete(cache.keys().next().value!);
-    return range;
+  /** Consecutive blocks that were never written take one request to the base. */
+  async #read(offset: number, target: Uint8Array): Promise<void> {
+    const end = offset + target.length;
+    for (let from = offset, to; from < end; from = to) {
+      const skip = from % BLOCK;
+      const slot = this.#slots.get((from - skip) / BLOCK);
+      to = from - skip + BLOCK;
+      while (slot === undefined && to < end && !this.#slots.has(to / BLOCK)) to += BLOCK;
+      const part = target.subarray(from - offset, to - offset);
+      if (slot === undefined) await this.#base.read(from, part);
+      else part.set(readFrom(this.#overlay!, slot * BLOCK + skip, part.length));
+    }
   }
 }
 
 /** The view of a backup. */
 export class BackupView extends WritableView {
+  readonly #cache: RangeCache;
+
   constructor(repository: Pick<Repository, "get">, manifest: Manifest, limits = LIMITS) {
-    const { snapshot: { size }, lost } = manifest.head;
-    const range = async (start: number) => {
+    const { snapshot: { size }, lost = [] } = manifest.head;
+    const cache = new RangeCache(async (start) => {
       const patches = manifest.get(start).map(({ sum, bytes }) => repository.get(sum, bytes));
-      return assemble(RANGE_BYTES, (await Promise.all(patches)).flat());
+      return (await Promise.all(patches)).flat();
+    }, limits);
+    const read = (offset: number, target: Uint8Array) => {
+      const span = lost.find((each) => touches([each], offset, target.length));
+      if (span === undefined) return cache.read(offset, target);
+      throw new BackupError(`bytes ${spanText(span)} were unreadable when the backup was made`);
     };
-    super({ size, rangeBytes: RANGE_BYTES, lost, range }, limits);
+    super({ size, read }, limits.overlayBytes);
+    this.#cache = cache;
   }
-}
 
-/** The directory for the changes. /tmp is avoided, as it may be in memory. */
-export function overlayDirectory(): string {
-  return Deno.env.get("TMPDIR") || "/var/tmp";
-}
-
-/** The kernel frees the file however this process ends. */
-function openNameless(): Deno.FsFile {
-  const path = Deno.makeTempFileSync({ dir: overlayDirectory() });
-  try {
-    return Deno.openSync(path, { read: true, write: true });
-  } finally {
-    Deno.removeSync(path);
+  override [Symbol.dispose](): void {
+    super[Symbol.dispose]();
+    this.#cache[Symbol.dispose]();
   }
 }

@@ -17,7 +17,9 @@ const OPCODE = { GETATTR: 3, SETATTR: 4, OPEN: 14, READ: 15, WRITE: 16, STATFS: 
 const UNANSWERED = [2, 36, 42];
 const HEADER = { request: 40, reply: 16 } as const;
 const MAX_WRITE = 128 << 10;
-const BIG_WRITES = 1 << 5;
+/** Each request wakes two threads, which costs more than copying the default of 128 KiB. */
+const MAX_READ = 1 << 20;
+const FLAG = { BIG_WRITES: 1 << 5, MAX_PAGES: 1 << 22 } as const;
 const POLLIN = 1;
 /** Milliseconds after which a wait for a request notices that the file was closed. */
 const POLL_TIMEOUT = 200;
@@ -27,13 +29,14 @@ const { symbols: background } = Deno.dlopen("libc.so.6", {
 });
 
 const OPTIONS =
-  "fd=0,rootmode=100000,user_id=0,group_id=0,allow_other,default_permissions,nosuid,nodev";
+  "fd=0,rootmode=100000,user_id=0,group_id=0,allow_other,default_permissions,nosuid,nodev," +
+  `max_read=${MAX_READ}`;
 
 /** The content of the file. A rejection becomes an I/O error. */
 export interface FileContent {
   readonly size: number;
-  /** Reads exactly these bytes. */
-  read(offset: number, length: number): Promise<Uint8Array>;
+  /** Fills all of `target`. */
+  readInto(offset: number, target: Uint8Array): Promise<void>;
   /** Writes all of the data. */
   write(offset: number, data: Uint8Array): Promise<void>;
 }
@@ -53,6 +56,8 @@ export function whyNoFuse(): string | null {
 export class FuseFile implements AsyncDisposable {
   readonly #served: Promise<void>;
   readonly #content: FileContent;
+  /** All replies use this buffer, because new memory for each read is slow. */
+  readonly #reply = Buffer.alloc(HEADER.reply + MAX_READ);
   #fd = openSync("/dev/fuse", "r+");
 
   constructor(content: FileContent) {
@@ -103,14 +108,21 @@ export class FuseFile implements AsyncDisposable {
       if (UNANSWERED.includes(opcode)) continue;
       const result = await this.#perform(opcode, input.subarray(HEADER.request))
         .catch(() => ERRNO.EIO);
-      // The header of a reply has the id of the request in the same place.
-      const header = input.subarray(0, HEADER.reply);
-      const reply = Buffer.concat(typeof result === "number" ? [header] : [header, result]);
-      reply.writeUInt32LE(reply.length, 0);
-      reply.writeInt32LE(typeof result === "number" ? -result : 0, 4);
-      // This fails only if the kernel no longer waits for the reply.
-      libc.write(this.#fd, reply, reply.length);
+      this.#answer(input, result);
     }
+  }
+
+  #answer(request: Buffer, result: Uint8Array | number): void {
+    const reply = this.#reply;
+    const isError = typeof result === "number";
+    const length = HEADER.reply + (isError ? 0 : result.length);
+    // The header of a reply has the id of the request in the same place.
+    request.copy(reply, 0, 0, HEADER.reply);
+    reply.writeUInt32LE(length, 0);
+    reply.writeInt32LE(isError ? -result : 0, 4);
+    if (!isError && result.buffer !== reply.buffer) reply.set(result, HEADER.reply);
+    // This fails only if the kernel no longer waits for the reply.
+    libc.write(this.#fd, reply, length);
   }
 
   /** Resolves to the body of the reply, or to an error number. */
@@ -119,8 +131,16 @@ export class FuseFile implements AsyncDisposable {
     const [offset, length] = [Number(body.readBigUInt64LE(8)), body.readUInt32LE(16)];
     switch (opcode) {
       case OPCODE.INIT:
-        // These are the version, the limit of readahead, the flags, and the limit of a write.
-        return fields(64, { 0: 7, 4: 26, 8: body.readUInt32LE(8), 12: BIG_WRITES, 20: MAX_WRITE });
+        // These are the version, the limit of readahead, the flags, the limit of a write, and the
+        // pages of a request.
+        return fields(64, {
+          0: 7,
+          4: 28,
+          8: body.readUInt32LE(8),
+          12: FLAG.BIG_WRITES | FLAG.MAX_PAGES,
+          20: MAX_WRITE,
+          28: MAX_READ / 4096,
+        });
       case OPCODE.GETATTR:
       case OPCODE.SETATTR:
         // These are the validity in seconds, the inode, size, sectors, mode and number of links.
@@ -130,8 +150,12 @@ export class FuseFile implements AsyncDisposable {
       case OPCODE.STATFS:
         // These are the block size, the longest name, and the fragment size.
         return fields(80, { 40: 4096, 44: 255, 48: 4096 });
-      case OPCODE.READ:
-        return await this.#content.read(offset, Math.max(0, Math.min(length, size - offset)));
+      case OPCODE.READ: {
+        const count = Math.max(0, Math.min(length, size - offset));
+        const data = this.#reply.subarray(HEADER.reply, HEADER.reply + count);
+        await this.#content.readInto(offset, data);
+        return data;
+      }
       case OPCODE.WRITE:
         if (offset + length > size) return ERRNO.ENOSPC;
         await this.#content.write(offset, body.subarray(40, 40 + length));
