@@ -19,6 +19,7 @@ import {
   unsearchedGroups,
   view,
 } from "../cluster/queries.ts";
+import { currentFindings } from "./health/current_findings.ts";
 import { formatDifferences } from "../config/changes/change_text.ts";
 import type { GroupRecord } from "../protocol/messages.ts";
 import type { Config, VolumeConfig } from "../config/types.ts";
@@ -178,7 +179,7 @@ function announced(
     ...(power && { power: { ...power, ...(Object.keys(low).length > 0 && { low }) } }),
     ...(interfaceFaults.length > 0 && { interfaceFaults }),
     ...(phase === "stopping" && { stopping: true }),
-    ...(heartbeat?.findings && { findings: heartbeat.findings }),
+    ...(heartbeat?.findings && { findings: currentFindings(state, node) }),
     ...(heartbeat?.memory && { memory: heartbeat.memory }),
     ...(heartbeat?.version && { version: heartbeat.version }),
     ...(heartbeat?.confined && { confined: true }),

@@ -4,6 +4,7 @@ import { changeLine, outcomeLines } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain_group.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { statusLines } from "./status_output.ts";
+import type { GroupOutage } from "../../src/status/timeline/group_outages.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { DOCUMENT, HEALTHY, note, RUNNING, withApi } from "../status/fixtures.ts";
@@ -70,19 +71,30 @@ const SETTLED: GroupStatus = {
   epoch: 7,
   why: { action: "none", rule: "serving", text: "node1 is the active node", known: { epoch: 7 } },
 };
-const FAILOVER = {
+const FAILOVER: GroupOutage = {
+  group: "web",
+  state: "over",
+  at: 0,
+  end: 1200,
+  from: "node2",
+  to: "node1",
+  move: "failover",
+  cause: "node2 stopped responding",
+  planned: false,
+};
+const EVENT = {
   ...note("Failover: group web moved from node2 to node1 because node2 stopped responding"),
   id: 3,
   node: "node1",
   time: "2026-11-25T10:00:00Z",
   rule: "failover",
-  known: { epoch: 7 },
 };
 
 function explained(change: Partial<GroupStatus>, cluster: Partial<StatusDocument> = {}): string[] {
   const group = { ...SETTLED, ...change };
   const document = { ...HEALTHY, groups: [group], ...cluster };
-  return explainGroup({ ...document, health: healthOf(document) }, group, { events: [FAILOVER] });
+  const history = { events: [EVENT], outages: [{ ...FAILOVER, at: -5000 }, FAILOVER] };
+  return explainGroup({ ...document, health: healthOf(document) }, group, history);
 }
 
 Deno.test("explain describes a healthy group in a few lines without internal terms", () => {
@@ -91,9 +103,11 @@ Deno.test("explain describes a healthy group in a few lines without internal ter
     "  nodes      node1  is the active node",
     "             node2  can take over",
   ];
-  assert.deepEqual(explained({}), [...lines, `  cause      ${FAILOVER.text}`]);
-  // Breaks when an earlier move is given as the cause of a move that this node has missed.
-  assert.deepEqual(explained({ epoch: 9 }), lines);
+  assert.deepEqual(explained({}), [
+    ...lines,
+    "  outage     1970-01-01T00:00:00.000Z: Group web was down for 1.2 s",
+    "             Failover from node2 to node1, because node2 stopped responding.",
+  ]);
 });
 
 // Breaks when the short text hides a reason for which the group could not fail over.

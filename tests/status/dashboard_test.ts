@@ -7,6 +7,7 @@ import { groupsByNode } from "../../src/status/web/dashboard/groups.ts";
 import { volumeItem } from "../../src/status/web/dashboard/volumes.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { statusLines } from "../cli/status_output.ts";
+import { viewOf } from "../../src/status/web/dashboard/view.ts";
 import { toHtml } from "../../src/status/web/tree.ts";
 import { Recorder } from "../../src/status/web/dashboard/recorder.ts";
 import { type NodeReport, nodeReport, reportOf } from "../../src/status/web/node_report.ts";
@@ -116,10 +117,10 @@ Deno.test("a volume shows the snapshots, backups and off-site copy that a node r
   );
 });
 
-Deno.test("the outages of an endpoint are shown in local time", () => {
+Deno.test("the outages of an endpoint are entries of the timeline, in the time zone of the page", () => {
   const document = { ...HEALTHY, groups: [{ ...HEALTHY.groups[0]!, endpoint: ENDPOINT }] };
-  const html = toHtml(groupsByNode(dashboardOf(document, []), healthOf(document)));
-  assert.match(html, /Outage at \d\d:\d\d:\d\d: 2/);
+  const html = toHtml(viewOf(dashboardOf(document, [])).view);
+  assert.match(html, /Availability .*\d\d:\d\d:\d\d UTC<.*Group web \w+( been)? down for 2/);
 });
 
 Deno.test("no resource of a frozen group is shown as running", () => {
@@ -130,4 +131,25 @@ Deno.test("no resource of a frozen group is shown as running", () => {
   };
   for (const item of shown("running")) assert.match(item, /"good".*running/);
   for (const item of shown("frozen")) assert.match(item, /"error".*frozen/);
+});
+
+// Breaks when the page shows the group's record, which stays "running" in maintenance mode.
+Deno.test("a group whose service has failed is not green", () => {
+  const web = HEALTHY.groups[0]!;
+  const resources = web.resources.map((each) => ({ ...each, state: "failed" as const }));
+  const document = { ...HEALTHY, maintenance: true, groups: [{ ...web, resources }] };
+  const html = toHtml(viewOf(dashboardOf(document, [])).view);
+  assert.match(html, /class="node error active".*?not serving/);
+  assert.match(html, /class="group error".*?not serving/);
+  assert.match(html, /maintenance \(planned\)/);
+});
+
+Deno.test("a group that cannot fail over does not hide that another is untested", () => {
+  const failover = [
+    { group: "solo", ready: false, reason: null, stoppedBy: [] },
+    { group: "web", ready: true, reason: null, stoppedBy: [], untested: ["node2"] },
+  ];
+  const document = { ...HEALTHY, health: { ...healthOf(HEALTHY), failover } };
+  const html = toHtml(viewOf(dashboardOf(document, [])).view);
+  assert.match(html, /not possible for solo\. Failover is untested for web\./);
 });

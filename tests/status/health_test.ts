@@ -234,9 +234,9 @@ Deno.test("a dead node is one problem, and a node that was shut down is not an a
 
 Deno.test("the way to continue alone depends on the quorum mode and on the volumes", () => {
   const waiting = { ...PAIR, ...quorum({ have: false, mode: "fencing", joint: false }) };
-  assert.equal(commands(ALONE)[1], "node1: bascule volume promote data --force");
-  assert.equal(first(ALONE).remedies[1]!.destroys, "node2");
-  assert.equal(commands({ ...ALONE, volumes: [] })[1], "node1: bascule quorum force");
+  assert.equal(commands(ALONE)[2], "node1: bascule volume promote data --force");
+  assert.equal(first(ALONE).remedies[2]!.destroys, "node2");
+  assert.equal(commands({ ...ALONE, volumes: [] })[2], "node1: bascule quorum force");
   assert.equal(commands(waiting)[1], "node1: bascule volume promote data --force");
   assert.equal(commands({ ...waiting, volumes: [] })[1], "node1: bascule confirm-off node2");
 });

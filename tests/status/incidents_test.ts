@@ -1,126 +1,233 @@
-/** How the events of all nodes are grouped into incidents. */
+/** How the events of all nodes become the entries of the timeline. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { RULES } from "../../src/explanations/rules.ts";
+import { groupOutages } from "../../src/status/timeline/group_outages.ts";
 import { incidentsOf } from "../../src/status/timeline/incidents.ts";
-import type { MergedEvent } from "../../src/status/timeline/types.ts";
+import type { LogSource, MergedEvent } from "../../src/status/timeline/types.ts";
+import type { StatusDocument } from "../../src/status/types.ts";
+import { Recorder } from "../../src/status/web/dashboard/recorder.ts";
+import { viewOf, wholeTimeline } from "../../src/status/web/dashboard/view.ts";
+import { type Element, toHtml, type Tree } from "../../src/status/web/tree.ts";
+import { ENDPOINT, exchangeOf, HEALTHY } from "./fixtures.ts";
 
-/** Parses lines of the form `SECOND LOGGER LEVEL RULE SUBJECT`. The subject `web` is a group. */
-function eventsOf(...lines: string[]): MergedEvent[] {
+const NOW = 5_000_000;
+const RUNNING = "1 node1 info running web epoch=1";
+
+/** Parses `SECOND LOGGER LEVEL RULE SUBJECT KEY=VALUE…`. A subject that begins with `web` is a group. */
+function eventsOf(lines: readonly string[]): MergedEvent[] {
   return lines.map((line, id) => {
-    const [second, by = "", level, rule = "", subject = by] = line.split(" ");
-    const about = subject === "web" ? { node: by, group: subject } : { node: subject, by };
+    const [second, by = "", level, rule = "", subject = by, ...facts] = line.split(" ");
+    const about = /^web/.test(subject) ? { node: by, group: subject } : { node: subject, by };
     const time = new Date(1000 * Number(second)).toISOString();
-    return {
-      id,
-      time,
-      level: level as "info",
-      rule,
-      text: line,
-      known: { from: "node1" },
-      ...about,
-    };
+    const known = Object.fromEntries(
+      facts.map((fact) => fact.split("=")).map(([key, value]) => [key, Number(value) || value]),
+    );
+    return { id, time, level: level as "info", rule, text: `${rule}. Advice`, known, ...about };
   });
 }
 
-function summaries(...lines: string[]): string[] {
-  return incidentsOf(eventsOf(...lines), ["web"]).map((
-    { level, headline, highlights, resolvedAt },
-  ) =>
-    `${level} ${headline.rule} [${highlights.map(({ rule }) => rule)}]` +
-    (resolvedAt === null ? "" : ` until ${Date.parse(resolvedAt) / 1000}`)
-  );
+function dashboardOf(lines: readonly string[], document = HEALTHY, sources: LogSource[] = []) {
+  const log = { ...exchangeOf(eventsOf(lines)).merged(), sources };
+  return { ...new Recorder().add({ document, reports: [], log }, 0), port: null, now: NOW };
 }
 
-const FAILOVER = [
-  "100 node2 warning peer-late node1",
-  "105 node2 error peer-dead node1",
-  "105 witness error peer-dead node1",
-  "105 witness warning link-down node1",
-  "106 node2 info take web",
-  "112 node2 info running web",
-  "112 node2 warning failover web",
-  "112 witness warning failover web",
-];
-const RETURN = [
-  "900 node1 info agent-started",
-  "901 node2 info peer-alive node1",
-  "901 witness info link-up node1",
-  "920 node2 info grow web",
-];
+function find(tree: Tree, matches: (element: Element) => boolean): Element[] {
+  if (typeof tree === "string") return [];
+  return matches(tree) ? [tree] : tree[2].flatMap((child) => find(child, matches));
+}
 
-Deno.test("a failover is one incident, and each fact in it is shown once", () => {
-  assert.deepEqual(summaries(...FAILOVER), ["error failover [peer-dead]"]);
-});
+/** The badge, the title and the lines of each entry, oldest first. */
+function entries(lines: string[], document?: StatusDocument, sources?: LogSource[]): string[] {
+  const { view } = wholeTimeline(dashboardOf(lines, document, sources));
+  return find(view, ([, { class: name }]) => name?.startsWith("incident") === true).map((entry) =>
+    find(entry, ([tag, { class: name }]) => /^(b|h3|ul)$/.test(tag) || name === "events")
+      .filter(([tag]) => tag !== "ol")
+      .flatMap((part) => find(part, ([tag]) => tag !== "ul")).map(([, , [text]]) => text).join(
+        " | ",
+      )
+  ).reverse();
+}
 
-Deno.test("an outage is the headline of the loss of the nodes that caused it", () => {
-  const outage = ["100 node1 warning lease-lost web", "101 node1 warning peer-dead witness"];
-  assert.deepEqual(summaries(...outage), ["error lease-lost [peer-dead]"]);
-  assert.deepEqual(summaries(...outage, "102 node2 warning failover web"), [
-    "warning failover [lease-lost,peer-dead]",
-  ]);
-});
+/** The entries after the first start of the group. */
+function after(...lines: string[]): string[] {
+  return entries([RUNNING, ...lines]).slice(1);
+}
 
-Deno.test("an incident is resolved only when every condition that it began has ended", () => {
-  assert.doesNotMatch(summaries(...FAILOVER, ...RETURN.slice(0, -1))[0]!, /until/);
-  assert.deepEqual(summaries(...FAILOVER, ...RETURN), [
-    "error failover [peer-dead] until 920",
-    "info agent-started [grow]",
-  ]);
-});
-
-Deno.test("a new cause begins a new incident soon after a harmless one", () => {
+Deno.test("a restart in place lasts until the last dependent resource is running", () => {
   assert.deepEqual(
-    summaries(
-      "0 node1 info agent-started",
-      "1 node1 warning scheduling",
-      "1 node1 info running web",
-      "5 node1 info command",
-      "6 node2 info switchover web",
-      "10 node2 warning link-down node1",
-      "15 node2 info link-up node1",
+    after(
+      "100 node1 warning restart web resource=process:app",
+      "100 node1 info resource-stop web resource=ip:a",
+      "100 node1 info resource-stop web resource=process:app",
+      "102 node1 info resource-start web resource=process:app",
+      "103 node1 info resource-start web resource=ip:a",
     ),
-    ["info running [agent-started]", "info switchover [command]", "warning link-down [] until 15"],
+    ["resolved | Group web was down for 3.0 s | It stopped serving because process:app failed on node1."],
   );
+});
+
+Deno.test("a failure in maintenance mode is finished when the resource is back", () => {
+  const [entry] = after(
+    "100 node1 error failed-held web resource=process:app",
+    "400 node1 info resource-back web resource=process:app",
+  );
+  assert.match(entry!, /^resolved \| Group web was down for 5 min.* in maintenance mode\.$/);
+});
+
+Deno.test("the replacement of a resource is an outage, and its removal is not", () => {
+  const removal = "100 node1 info resource-stop web resource=process:old";
+  assert.doesNotMatch(after(removal).join(), /down/);
+  const found = after(
+    removal,
+    "102 node1 info resource-start web resource=process:new",
+    "200 node1 info resource-stop web resource=process:new",
+    "205 node1 info resource-start web resource=process:new",
+  );
+  assert.deepEqual(found.map((entry) => /^planned .* for (\S+)/.exec(entry)?.[1]), ["2.0", "5.0"]);
+});
+
+Deno.test("an agent that adopts its resources has caused no outage, unless they were frozen", () => {
+  const start = ["100 node1 info agent-started", "100 node2 info peer-restarted node1"];
+  const end = ["101 node1 info adopted web", "101 node1 info running web epoch=2"];
+  assert.doesNotMatch(after(...start, ...end).join(), /down/);
+  assert.match(
+    after(...start, "100 node1 warning guard-froze web", ...end).join(),
+    /down for 1\.0 s .* the agent on node1 restarted/,
+  );
+});
+
+// Breaks when an outage is filed under a fault that has nothing to do with it.
+Deno.test("a stop is not part of a failed link, and a long stop does not absorb other faults", () => {
+  assert.deepEqual(
+    after(
+      "100 node2 warning link-down node1 link=0",
+      "101 node1 info command",
+      "101 node1 info operator-stop web",
+      "101 node1 info stop web",
+      "110 node2 info link-up node1 link=0",
+      "500 node2 warning disk-slow",
+      "901 node1 info running web epoch=3",
+    ).map((entry) => entry.split(" | ").slice(0, 2).join(": ")),
+    [
+      "resolved: Heartbeat link 0 was down between node1 and node2 for 10 s",
+      "planned: Group web was down for 13 min 20 s",
+      "no problem now: disk-slow",
+    ],
+  );
+});
+
+Deno.test("a fault whose end was not logged is over if the present state does not show it", () => {
+  const faults = [
+    "100 node1 warning config-file",
+    "200 node1 warning interface-down node1 interface=eth0",
+    "300 node2 warning peer-dead witness",
+  ];
+  assert.deepEqual(after(...faults), [
+    "resolved | The configuration file on node1 was not in effect",
+    "resolved | Interface eth0 of node1 was down",
+    "resolved | witness was unreachable from node2",
+  ]);
+  const nodes = HEALTHY.nodes.map((node) =>
+    node.name === "witness" ? { ...node, state: "offline" as const } : node
+  );
+  assert.match(entries(faults, { ...HEALTHY, nodes }).at(-1)!, /^ongoing \| witness is unreach/);
+});
+
+Deno.test("the restart of an agent is no fault of its links", () => {
+  const found = after(
+    "100 node1 info peer-restarted node2",
+    "100 node1 warning link-down node2 link=0",
+    "101 node1 info link-up node2 link=0",
+  );
+  assert.deepEqual(found, ["peer-restarted"]);
+});
+
+Deno.test("the repairs after a failure are not filed under the fault before it", () => {
+  const found = after(
+    "90 node2 warning link-down node1 link=1",
+    "100 node1 warning lease-lost web",
+    "103 node1 info lease-back web",
+    "107 node1 info peer-alive node2",
+    "107 node1 error disk-failed",
+  );
+  assert.deepEqual(found.map((entry) => entry.includes("disk-failed")), [false, true]);
+});
+
+Deno.test("the wait for the first start of a group is no fault", () => {
+  const wait = ["100 node1 info agent-started", "101 node1 warning no-candidate web"];
+  const start = ["110 node1 info first-take web", "111 node1 info running web epoch=1"];
+  assert.deepEqual(entries([...wait, ...start]), ["web: running"]);
+  assert.deepEqual(entries(wait), ["resolved | Group web was unable to start"]);
+});
+
+Deno.test("failed requests belong to the outage that they overlap, or are an outage", () => {
+  const outages = [{ at: new Date(99_000).toISOString(), downMs: 5000 }];
+  const groups = [{ ...HEALTHY.groups[0]!, endpoint: { ...ENDPOINT, outages } }];
+  const older = `info endpoint-outage web since=${new Date(40_000).toISOString()} downMs=7000`;
+  const found = entries([
+    RUNNING,
+    `48 node1 ${older}`,
+    `48 node2 ${older}`,
+    "100 node1 warning lease-lost web",
+    "103 node1 info lease-back web",
+  ], { ...HEALTHY, groups });
+  assert.equal(found.length, 3);
+  assert.match(found[1]!, /down for 7\.0 s .* the requests to its endpoint failed/);
+  assert.match(found[2]!, /down for 3\.0 s .* Requests to its endpoint failed for 5\.0 s/);
+});
+
+Deno.test("an outage whose events are incomplete says so", () => {
+  assert.match(entries(["900 node2 info running web epoch=7"])[0]!, /unknown time.*No event shows/);
+  const completeSince = new Date(800_000).toISOString();
+  const source = { node: "node2", completeSince, completeUntil: null, clockOffsetMs: 0 };
+  const lines = [RUNNING, "100 node1 info stop web", "900 node1 info running web epoch=5"];
+  const found = entries(lines, HEALTHY, [{ ...source, state: "current" }]);
+  assert.match(found.at(-1)!, /may have served in between/);
+});
+
+Deno.test("the groups that one cause has stopped share an entry, which names them all", () => {
+  const each = (line: string) =>
+    Array.from({ length: 9 }, (_, n) => line.replace("web", `web${n}`));
+  const lines = [RUNNING, "100 node1 warning lease-lost web", "103 node1 info lease-back web"];
+  const [, entry, ...rest] = entries(lines.flatMap(each));
+  assert.deepEqual(rest, []);
+  assert.match(entry!, /^resolved \| 9 groups were down for up to 3\.0 s/);
+  assert.equal(entry!.match(/Group web\d was down/g)!.length, 9);
+});
+
+// Breaks when entries disappear without a notice.
+Deno.test("the page counts the entries that it does not show, and leads to them", () => {
+  const commands = Array.from({ length: 12 }, (_, n) => `${200 + 3 * n} node1 info command`);
+  const lines = [RUNNING, "100 node1 info stop web", "111 node1 info running web", ...commands];
+  const html = toHtml(viewOf(dashboardOf(lines)).view);
+  assert.equal(html.match(/class="incident/g)!.length, 10);
+  assert.match(html, /<a href="timeline">Show 4 older entries \(1 outage\)/);
+  assert.equal(entries(lines).length, 14);
 });
 
 Deno.test("an event that recurs for ever does not absorb all others", () => {
-  const lines = Array.from({ length: 1000 }, (_, n) => `${2 * n} node1 warning restart web`);
-  assert.equal(summaries(...lines).length, 4);
+  const lines = Array.from({ length: 1000 }, (_, n) => `${2 * n} node1 warning disk-slow`);
+  assert.equal(entries(lines).length, 4);
 });
 
-Deno.test("every event is in exactly one incident, in order", () => {
+Deno.test("every event and every outage is in exactly one entry, and every entry has a title", () => {
+  const telling = ["running", "stop", "start", "restart", "agent-started", "peer-dead", "failover"];
   const parts = fc.tuple(
     fc.nat(500),
     fc.constantFrom("node1", "node2"),
     fc.constantFrom("info", "warning", "error"),
-    fc.constantFrom(...RULES.keys(), "rule-of-a-newer-agent"),
-    fc.constantFrom("node1", "web"),
+    fc.oneof(fc.constantFrom(...telling), fc.constantFrom(...RULES.keys(), "of-a-newer-agent")),
+    fc.constantFrom("node1", "web", "web epoch=2 to=node2 from=node1 downMs=900", "web2"),
   );
-  fc.assert(fc.property(fc.array(parts, { size: "medium" }), (lines) => {
-    const events = eventsOf(...lines.toSorted((a, b) => a[0] - b[0]).map((line) => line.join(" ")));
-    const incidents = incidentsOf(events, ["web"]);
-    assert.deepEqual(incidents.flatMap((incident) => incident.events), events);
-    assert.ok(incidents.every(({ headline, events }) => events.includes(headline)));
+  fc.assert(fc.property(fc.array(parts, { size: "medium" }), (drawn) => {
+    const lines = drawn.toSorted((a, b) => a[0] - b[0]).map((line) => line.join(" "));
+    const events = eventsOf(lines);
+    const outages = groupOutages(HEALTHY, { events, sources: [] }, NOW);
+    const incidents = incidentsOf(HEALTHY, events, outages);
+    assert.deepEqual(incidents.flatMap((it) => it.events).sort((a, b) => a.id - b.id), events);
+    assert.equal(incidents.flatMap((it) => it.outages).length, outages.length);
+    assert.deepEqual(outages.filter(({ at, end }) => !(at <= (end ?? Infinity))), []);
+    assert.doesNotMatch(toHtml(wholeTimeline(dashboardOf(lines)).view), /<h3><\/h3>|NaN/);
   }));
-});
-
-Deno.test("no-candidate is not the heading of a planned shutdown or of the next successful start", () => {
-  const stop = ["0 node1 info shutdown", "1 node1 warning no-candidate web"];
-  const start = ["100 node1 info agent-started", "101 node1 warning no-candidate web"];
-  const rest = ["110 node2 info agent-started", "111 node2 info running web"];
-  const headings = (...lines: string[]) => summaries(...lines).map((each) => each.split(" [")[0]);
-  assert.deepEqual(headings(...stop, ...start, ...rest), ["info shutdown", "info running"]);
-  assert.deepEqual(headings(...start), ["warning no-candidate"]);
-});
-
-Deno.test("a reboot resolves an interface fault unless the new agent reports the fault again", () => {
-  const fault = "99 node1 warning interface-down";
-  const again = "901 node1 warning interface-down";
-  const first = (...lines: string[]) => summaries(fault, ...lines)[0]!;
-  assert.match(first(...FAILOVER, ...RETURN), /until 920$/);
-  assert.doesNotMatch(first("900 node2 info agent-started"), /until/);
-  assert.doesNotMatch(first(RETURN[0]!, again), /until/);
-  assert.match(first(RETURN[0]!, again, "2000 node1 info interface-up"), /until 2000$/);
-  assert.match(first(RETURN[0]!, "2000 node1 warning interface-down"), /until 900$/);
 });

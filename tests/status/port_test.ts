@@ -171,7 +171,12 @@ portTest(
     groups: [{
       ...DOCUMENT.groups[1]!,
       reason: "EVIL\x00header:\r\n é no candidate",
-      why: { action: "wait", rule: "no-quorum", text: "", known: {} },
+      why: {
+        action: "wait",
+        rule: "no-quorum",
+        text: "EVIL\x00header:\r\n é no candidate",
+        known: {},
+      },
     }],
   },
 );
@@ -358,7 +363,9 @@ Deno.test("status port: health checks fail if the agent's main thread does not r
   await input.write(new TextEncoder().encode(`${JSON.stringify(message)}\n`));
   await served.promise;
   const answer = await exchange(port, "GET /health/groups/web HTTP/1.0\r\n\r\n");
-  assert.match(answer, /^HTTP\/1\.1 503 [^]*the agent is running but has not responded for 1 s\n$/);
+  assert.match(answer, /^HTTP\/1\.1 503 [^]*the agent is running but is not responding\n$/);
+  const page = await exchange(port, "GET / HTTP/1.0\r\n\r\n");
+  assert.match(page, /^HTTP\/1\.1 503 [^]*text\/html[^]*This page keeps trying/);
   await Promise.all([input.close(), read, child.stderr.cancel()]);
   assert.equal((await child.status).code, 0, "the process exits when its input ends");
 });

@@ -1,5 +1,5 @@
 /** Obtains the phases of a move that a drill has just made. */
-import { heldEvents } from "../../api/merged_events.ts";
+import { heldLog } from "../../api/merged_events.ts";
 import { waitFor } from "../../api/wait.ts";
 import { formatSeconds } from "../../base/format.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
@@ -22,7 +22,7 @@ export async function awaitOutage(
   isInterrupted: () => boolean,
 ): Promise<Outage | null> {
   return await waitFor(POLL_INTERVAL_MS, async (waited) => {
-    const events = await heldEvents(directory);
+    const events = (await heldLog(directory))?.events ?? null;
     if (events === null) return null;
     const last = lastOutage(events, group);
     const outage = last !== null && last.epoch >= epoch ? last : null;

@@ -10,7 +10,7 @@ import { optional } from "@optique/core/modifiers";
 import { argument, option } from "@optique/core/primitives";
 import { integer } from "@optique/core/valueparser";
 import { askStatus } from "../../api/client.ts";
-import { heldEvents } from "../../api/merged_events.ts";
+import { heldLog } from "../../api/merged_events.ts";
 import { runtimeDirectory } from "../../api/runtime_directory.ts";
 import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupsNamed, writtenName } from "../../config/constraints/instances.ts";
@@ -18,6 +18,7 @@ import { loadConfig } from "../../config/load.ts";
 import { didYouMean } from "../../config/syntax/suggest.ts";
 import { PAGE } from "../../status/journal.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
+import { groupOutages } from "../../status/timeline/group_outages.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";
@@ -119,11 +120,13 @@ async function groupsText(options: Options): Promise<string> {
   const groups = selectedGroups(document, options.name);
   const about = ({ group }: JournalEntry) => group !== undefined;
   const { entries } = await newestEntries(directory, MAX_EVENTS, about, 1);
-  const merged = await heldEvents(directory) ?? [];
+  const log = await heldLog(directory) ?? { events: [], sources: [] };
+  const outages = groupOutages(document, log, Date.now());
   const profiles = await askProfiles(directory);
   const historyOf = ({ name }: GroupStatus): GroupHistory => ({
     events: entries.filter(({ group }) => group === name),
-    move: lastOutage(merged, name),
+    move: lastOutage(log.events, name),
+    outages: outages.filter(({ group }) => group === name),
     profile: profiles.get(name),
   });
   if (options.json) {

@@ -10,6 +10,8 @@ import type { Readiness } from "../../status/health_types.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
 import type { Outage } from "../../status/phases/types.ts";
 import { pathText, phaseLines, totalText } from "../../status/phases/wording.ts";
+import type { GroupOutage } from "../../status/timeline/group_outages.ts";
+import { outageFacts, outageTitle } from "../../status/timeline/outage_wording.ts";
 import type { CandidateStatus, GroupStatus, StatusDocument } from "../../status/types.ts";
 import { formatTable } from "../base/output.ts";
 import { comparedLines, profileLines } from "./explain_profile.ts";
@@ -18,14 +20,14 @@ import { comparedLines, profileLines } from "./explain_profile.ts";
 export const USUAL_EVENTS = 10;
 /** The decisions that the group stays where it runs, on this node or on another one. */
 const SETTLED_RULES = ["serving", "owned"];
-/** The events whose text states why the group moved. */
-const MOVE_RULES = ["failover", "switchover"];
 
 /** What is known about a group beyond the status document. */
 export interface GroupHistory {
   /** The group's events in the local event log, the oldest first. */
   readonly events: readonly JournalEntry[];
   readonly move?: Outage | null;
+  /** The group's outages, the oldest first. */
+  readonly outages?: readonly GroupOutage[];
   readonly profile?: Profile | undefined;
 }
 
@@ -39,7 +41,7 @@ export interface Detail {
 export function explainGroup(
   document: StatusDocument,
   group: GroupStatus,
-  { events, move = null, profile }: GroupHistory,
+  { events, move = null, outages = [], profile }: GroupHistory,
   { verbose = false, last }: Detail = {},
 ): string[] {
   const { name, owner, state } = group;
@@ -54,7 +56,7 @@ export function explainGroup(
   if (verbose) lines.push(...serviceLines(document, group, profile));
   if (move !== null) lines.push(`  last move  ${pathText(move)} at ${move.at}: ${totalText(move)}`);
   if (verbose && move !== null) lines.push(...phaseLines(move).map((line) => `    ${line}`));
-  if (isBrief) lines.push(...causeLines(group, events));
+  lines.push(...outageLines(document.node, verbose ? outages : outages.slice(-1)));
   const shown = newest(events, last ?? (isBrief ? 0 : USUAL_EVENTS));
   return [...lines, ...eventLines(document.node, shown, verbose)];
 }
@@ -190,10 +192,12 @@ function serviceLines(
   return [...(profile ? profileLines(profile) : []), ...compared.flatMap(comparedLines)];
 }
 
-/** A node that was down has not logged the last move, and its older events would mislead. */
-function causeLines({ epoch }: GroupStatus, events: readonly JournalEntry[]): string[] {
-  const event = events.findLast(({ rule }) => MOVE_RULES.includes(rule));
-  return event !== undefined && event.known.epoch === epoch ? [`  cause      ${event.text}`] : [];
+function outageLines(node: string, outages: readonly GroupOutage[]): string[] {
+  const timeText = (at: number) => new Date(at).toISOString();
+  return outages.flatMap((outage) => [
+    `  outage     ${timeText(outage.at)}: ${outageTitle(outage, node, Date.now())}`,
+    ...outageFacts(outage, timeText).map((fact) => `             ${fact}`),
+  ]).map(sanitizeLogLine);
 }
 
 function eventLines(node: string, events: readonly JournalEntry[], verbose: boolean): string[] {

@@ -16,7 +16,8 @@ import { isOnBattery } from "../../protocol/power_supply.ts";
 import { formatTable } from "../base/output.ts";
 import { formatBytes, formatDuration, listed } from "../../base/format.ts";
 import { progressLines } from "../../status/progress.ts";
-import { sharedLinks } from "../../status/shared_links.ts";
+import { linkStates, linksText } from "../../status/health/link_states.ts";
+import { Survey } from "../../status/health/survey.ts";
 import { hasOnlyStarted } from "../../status/health/evidence_lines.ts";
 import { isNotice } from "../../status/health/notices.ts";
 import { batteryText } from "../../status/health/power_problems.ts";
@@ -161,11 +162,12 @@ function nodeSection(document: StatusDocument): string[] {
   const { groups, nodes } = document;
   const hasPings = groups.some(({ candidates }) => candidates?.some(({ of }) => of > 0));
   const isMixed = new Set(nodes.flatMap((each) => versionOf(each) ?? [])).size > 1;
+  const links = linkStates(new Survey(document));
   const rows = nodes.map((each) => {
     const pings = Object.values(each.reach ?? {});
     return [
       ...[each.name, each.state, each.role],
-      `${share(sharedLinks(document, each).map(({ up }) => up))} up`,
+      linksText(links.get(each.name)!),
       ...hasPings ? [pings.length === 0 ? "-" : share(pings)] : [],
       ...isMixed ? [versionOf(each) ?? "-"] : [],
     ];

@@ -14,7 +14,6 @@ export function urlsOf({ url, more = [] }: EndpointStatus): string {
 export function endpointPhrases(
   endpoint: EndpointStatus,
   listed: number,
-  timeText = (at: string): string => at.replace(/\.\d+/, ""),
 ): string[] {
   const url = urlsOf(endpoint);
   const { state, observers, availability, measuredMs, downMs, outageCount } = endpoint;
@@ -34,7 +33,7 @@ export function endpointPhrases(
     present,
     `availability ${percent} % in the ${period} measured (${lost})`,
     ...endpoint.outages.slice(0, listed).map(({ at, downMs, ongoing }) =>
-      `outage at ${timeText(at)}: ${formatDowntime(downMs)}${ongoing ? " so far" : ""}`
+      `outage at ${at.replace(/\.\d+/, "")}: ${formatDowntime(downMs)}${ongoing ? " so far" : ""}`
     ),
   ];
 }

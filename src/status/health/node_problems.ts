@@ -6,6 +6,7 @@ import { clockProblems } from "./clock_problems.ts";
 import { manual, problem, remedy, restart, run } from "./problem.ts";
 import { restoreSteps } from "./quorum_problems.ts";
 import { reachesNothing, type Report, type Survey } from "./survey.ts";
+import { linkFault } from "./link_states.ts";
 import type { Problem } from "../health_types.ts";
 
 /**
@@ -189,18 +190,14 @@ function stateDirectory({ node, detail, cause }: Report): Problem {
 
 /** One problem stands for a whole heartbeat network, because its two ends cannot tell who is at fault. */
 function linkDown(survey: Survey, index: number): Problem[] {
-  const nodes = survey.online.filter(({ links }) => index < links.length);
-  const pairs = nodes.flatMap((one, at) => nodes.slice(at + 1).map((other) => [one, other]))
-    .filter(([one, other]) => survey.isLinkDown(index, one!.name, other!.name));
+  const { pairs, ends } = linkFault(survey, index);
   if (pairs.length === 0) return [];
-  const common = nodes.filter((node) => pairs.every((pair) => pair.includes(node)));
-  const ends = common.length > 0 ? common : nodes.filter((node) => pairs.flat().includes(node));
   const named = listed(ends.map(({ name, links }) => `${name} (${links[index]!.address})`));
   const severed = pairs.filter(([one, other]) =>
-    one!.links.slice(0, other!.links.length).every((_, at) =>
-      survey.isLinkDown(at, one!.name, other!.name)
+    one.links.slice(0, other.links.length).every((_, at) =>
+      survey.isLinkDown(at, one.name, other.name)
     )
-  ).map((pair) => `between ${pair[0]!.name} and ${pair[1]!.name}`);
+  ).map((pair) => `between ${pair[0].name} and ${pair[1].name}`);
   return [problem("link-down", "link", String(index), {
     summary: `Heartbeat link ${index} is down ${ends.length === 1 ? "at" : "between"} ${named}`,
     consequence: severed.length > 0

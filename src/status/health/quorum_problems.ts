@@ -95,6 +95,16 @@ function missingNode(survey: Survey, node: NodeStatus): Problem {
   });
 }
 
+/** The groups that may be serving on a node which the reporting node, without quorum, cannot reach. */
+export function untoldGroups({ document, offline, stopped }: Survey): string[] {
+  if (document.quorum.have) return [];
+  const silent = offline.filter(({ stopping }) => !stopping).map(({ name }) => name);
+  return document.groups.filter(({ name, candidates }) =>
+    stopped.includes(name) &&
+    silent.some((each) => candidates?.some(({ node }) => node === each) ?? true)
+  ).map(({ name }) => name);
+}
+
 function lostQuorum(survey: Survey): Problem {
   const { document, offline, online, stopped: stops } = survey;
   const { node, cluster, quorum, starting, groups } = document;
@@ -103,9 +113,13 @@ function lostQuorum(survey: Survey): Problem {
   const names = listed(offline.map(({ name }) => name));
   const isShutdown = offline.length > 0 && offline.every(({ stopping }) => stopping) &&
     groups.every(({ state }) => state !== "frozen");
+  const untold = untoldGroups(survey);
+  const down = stops.filter((name) => !untold.includes(name));
+  const are = (names: readonly string[]) => `${listed(names)} ${names.length > 1 ? "are" : "is"}`;
   const common = {
     consequence: `${node} cannot start or take over any group` +
-      (stops.length === 0 ? "" : `, and does not see ${listed(stops)} serving`) +
+      (untold.length === 0 ? "" : `, and cannot tell whether ${are(untold)} serving`) +
+      (down.length === 0 ? "" : `, and ${are(down)} not serving`) +
       survey.newestData(stops).map((text) => `. ${text}`).join(""),
     remedies: offline.length === 0 ? [] : [restoreAll(survey), ...continueAlone(survey)],
     planned: starting || isShutdown || online.some((each) => each.name === node && each.stopping),
@@ -124,12 +138,16 @@ function lostQuorum(survey: Survey): Problem {
     return problem("no-quorum", "cluster", cluster, { ...common, summary });
   }
   // One isolated node is more likely than the failure of all others.
-  const isAlone = online.length === 1 && offline.filter(({ stopping }) => !stopping).length > 1;
-  const hint = `check the network of ${node} first, because the other nodes may still be running`;
+  const mayBeIsolated = offline.some(({ stopping }) => !stopping);
+  const ownNetwork = remedy(
+    `Check the network of ${node} first, because ${names} may still be running`,
+    manual(node, "Check its cables, switch ports and firewall"),
+  );
   return problem("no-quorum", "cluster", cluster, {
     ...common,
     summary: `${node} has no quorum (${quorum.votes} of ${quorum.expected} votes)`,
-    details: [cause, isAlone ? hint : undefined],
+    details: [cause],
+    remedies: [...mayBeIsolated ? [ownNetwork] : [], ...common.remedies],
   });
 }
 

@@ -42,6 +42,11 @@ export function loggerOf({ by, node }: MergedEvent): string {
   return by ?? node;
 }
 
+/** When an event happened, in milliseconds since 1970. */
+export function timeOf({ time }: MergedEvent): number {
+  return Date.parse(time);
+}
+
 /**
  * One sentence for each node whose events are missing, and for each clock that differs.
  *

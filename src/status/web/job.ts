@@ -23,7 +23,7 @@ import {
   type ToStatusPort,
 } from "./messages.ts";
 import { isAllowedHost, type RequestHead } from "./request.ts";
-import { answerTo } from "./routes.ts";
+import { answerTo, answerWithoutAgent } from "./routes.ts";
 import { HttpServer, plain, type Reply } from "./server.ts";
 
 /** An agent that sends no snapshot within this time is reported as unresponsive. */
@@ -154,12 +154,7 @@ class Port {
 
   async #replyTo(path: string): Promise<Reply> {
     const dashboard = await this.#current();
-    if (dashboard === null) {
-      return plain(
-        503,
-        `the agent is running but has not responded for ${SNAPSHOT_TIMEOUT_MS / 1000} s`,
-      );
-    }
+    if (dashboard === null) return answerWithoutAgent(path);
     const known = this.#replies.get(path);
     if (known !== undefined) return known;
     const reply = answerTo(path, dashboard);

@@ -41,25 +41,38 @@ export const PAGE_BUILD: string = createHash("sha256").update(PAGE_POLICY).diges
   12,
 );
 
-/** Renders the complete HTML document. */
-export function pageHtml({ title, view }: View): string {
+/** Renders the page that keeps itself current. Without a view, it waits for the agent to respond. */
+export function pageHtml(content: View | null): string {
+  const silence = content === null ? "The agent is not responding. This page keeps trying." : "";
+  const head = '<noscript><meta http-equiv="refresh" content="5"></noscript>';
+  const body = `<div id="stale" class="error"${silence ? "" : " hidden"}>\
+<strong role="alert">NO RESPONSE</strong><p>${silence}</p><p></p></div>
+${content === null ? "<main></main>" : toHtml(content.view)}
+<p id="copied" role="status"></p>
+<script>${PLOT}</script>
+${MODULES.map((script) => `<script type="module">${script}</script>`).join("\n")}`;
+  return documentHtml(content?.title ?? "NO RESPONSE", head, body);
+}
+
+/** Renders a page without scripts. */
+export function fixedPageHtml({ title, view }: View): string {
+  return documentHtml(title, "", toHtml(view));
+}
+
+function documentHtml(title: string, head: string, body: string): string {
   return `<!doctype html>
 <html lang="en" data-build="${PAGE_BUILD}">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-<noscript><meta http-equiv="refresh" content="5"></noscript>
+${head}
 <title>${escapeHtml(title)}</title>
 <link rel="icon" href="data:,">
 <style>${STYLE}</style>
 </head>
 <body>
-<div id="stale" class="error" hidden><strong role="alert">NO RESPONSE</strong><p></p><p></p></div>
-${toHtml(view)}
-<p id="copied" role="status"></p>
-<script>${PLOT}</script>
-${MODULES.map((script) => `<script type="module">${script}</script>`).join("\n")}
+${body}
 </body>
 </html>
 `;

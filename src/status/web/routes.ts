@@ -7,9 +7,9 @@
 
 import { METRICS_TYPE, metricsText } from "../metrics/text.ts";
 import type { Dashboard } from "./dashboard/model.ts";
-import { viewOf } from "./dashboard/view.ts";
+import { viewOf, wholeTimeline } from "./dashboard/view.ts";
 import { groupHealth, type Health, nodeHealth, syncHealth } from "./health.ts";
-import { PAGE_BUILD, PAGE_POLICY, pageHtml } from "./page.ts";
+import { fixedPageHtml, PAGE_BUILD, PAGE_POLICY, pageHtml } from "./page.ts";
 import { plain, type Reply } from "./server.ts";
 import { groupNamedOn } from "../../config/constraints/instances.ts";
 
@@ -18,11 +18,10 @@ export function answerTo(path: string, dashboard: Dashboard): Reply {
   const { document } = dashboard;
   const { groups, volumes, node } = document;
   switch (path) {
-    case "/": {
-      const body = pageHtml(viewOf(dashboard));
-      const headers = { "content-security-policy": PAGE_POLICY };
-      return { status: 200, type: "text/html; charset=utf-8", body, headers };
-    }
+    case "/":
+      return html(pageHtml(viewOf(dashboard)));
+    case "/timeline":
+      return html(fixedPageHtml(wholeTimeline(dashboard)));
     case "/page.json":
       return json({ ...viewOf(dashboard), build: PAGE_BUILD });
     case "/history.json":
@@ -52,6 +51,17 @@ export function answerTo(path: string, dashboard: Dashboard): Reply {
     "unknown path. The available paths are /, /health, /health/groups/NAME, /health/volumes, " +
       "/health/volumes/NAME, /metrics and /v1/status",
   );
+}
+
+/** Returns the response while the agent does not answer. The dashboard keeps trying by itself. */
+export function answerWithoutAgent(path: string): Reply {
+  if (path === "/") return { ...html(pageHtml(null)), status: 503 };
+  return plain(503, "the agent is running but is not responding");
+}
+
+function html(body: string): Reply {
+  const headers = { "content-security-policy": PAGE_POLICY };
+  return { status: 200, type: "text/html; charset=utf-8", body, headers };
 }
 
 function health({ well, text }: Health): Reply {

@@ -41,9 +41,12 @@ export async function withBrowser(
       page.on("console", (message) => {
         if (/Content Security Policy|Trusted/i.test(message.text())) faults.push(message.text());
       });
+      const visited = new Set([new URL(url).origin]);
       page.on("request", (request) => {
         const { origin, protocol } = new URL(request.url());
-        if (protocol !== "data:" && origin !== new URL(url).origin) faults.push(request.url());
+        // The reader may follow a link to another node.
+        if (request.isNavigationRequest()) visited.add(origin);
+        if (protocol !== "data:" && !visited.has(origin)) faults.push(request.url());
       });
       await page.goto(url);
       return page;

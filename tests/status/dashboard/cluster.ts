@@ -16,12 +16,22 @@ const HOSTS = [
   { name: "client", number: 100, networks: [0] },
 ] as const;
 const TIMEOUT_MS = 60_000;
+/** The service of a site with an endpoint. It needs Python. */
+const WEB_SERVER = `exec /usr/bin/python3 -c '
+import http.server as h, socketserver as s
+class Handler(h.BaseHTTPRequestHandler):
+  def log_message(*_): pass
+  def do_GET(self): self.send_response(200); self.end_headers()
+s.TCPServer.allow_reuse_address = True
+s.ThreadingTCPServer(("", 8080), Handler).serve_forever()'
+`;
 
 /** The running cluster, and a browser on a client machine. */
 export interface Site {
   readonly node1: Node;
   readonly node2: Node;
   readonly witness: Node;
+  readonly network: Network;
   readonly open: Open;
   /** The path of the shell script that is the service. */
   readonly script: string;
@@ -32,7 +42,7 @@ export interface Site {
 /** Starts the cluster, and runs `body` when node1 is active and both replicas are in sync. */
 export async function withSite(
   body: (site: Site) => Promise<void>,
-  size = "128MiB",
+  { size = "128MiB", hasEndpoint = false } = {},
 ): Promise<void> {
   const executable = await basculeExecutable();
   const network = await Network.create(HOSTS);
@@ -41,9 +51,9 @@ export async function withSite(
   const [node1, node2, witness] = nodes as [Node, Node, Node];
   const script = `${network.directory}/app`;
   try {
-    Deno.writeTextFileSync(script, "exec sleep 3600\n");
+    Deno.writeTextFileSync(script, hasEndpoint ? WEB_SERVER : "exec sleep 3600\n");
     createKeyFile(`${network.directory}/key`);
-    Deno.writeTextFileSync(node1.file, configuration(network, nodes, size));
+    Deno.writeTextFileSync(node1.file, configuration(network, nodes, size, hasEndpoint));
     for (const node of [node1, node2]) await must(node.command("volume", "create", "data"));
     for (const node of nodes) node.start();
     await until("the cluster is healthy", async () => {
@@ -53,7 +63,10 @@ export async function withSite(
     });
     const url = ({ name }: Node) => `http://${network.address(name, 0)}:6940/`;
     const client = network.on("client", []);
-    await withBrowser((open) => body({ node1, node2, witness, open, url, script }), client);
+    await withBrowser(
+      (open) => body({ node1, node2, witness, network, open, url, script }),
+      client,
+    );
   } catch (cause) {
     const kept = keepLogs(nodes.flatMap(({ logFiles }) => logFiles));
     throw new Error(`${errorMessage(cause)}\n${kept}`, { cause });
@@ -68,7 +81,12 @@ export function until(what: string, condition: () => unknown): Promise<void> {
   return poll(what, condition, { timeout: TIMEOUT_MS, interval: 100 });
 }
 
-function configuration(network: Network, nodes: readonly Node[], size: string): string {
+function configuration(
+  network: Network,
+  nodes: readonly Node[],
+  size: string,
+  hasEndpoint: boolean,
+): string {
   const links = ({ name }: Node) =>
     JSON.stringify(([0, 1] as const).map((link) => `udp://${network.address(name, link)}:6940`));
   const replica = ({ name, disk }: Node) =>
@@ -92,6 +110,7 @@ ${nodes.slice(0, 2).map(replica).join("\n")}
 [groups.web]
 prefer = ["node1"]
 failback = "never"
+${hasEndpoint ? 'endpoint = "http://10.88.0.10:8080/"' : ""}
 resources = [
   "volume:data",
   { kind = "process", name = "app", command = ["/bin/sh", "${network.directory}/app"] },

@@ -184,6 +184,7 @@ async function reportsLostContact(page: Page, agent: Agent): Promise<void> {
   await agent.stop();
   await shown(page, "#stale", /NO RESPONSE.*has not answered for \d+ s/);
   assert.equal(await page.title(), "NO RESPONSE");
+  assert.equal(await page.locator("#verdict > strong").isVisible(), false);
   await agent.start();
   await page.locator("#stale").waitFor({ state: "hidden" });
   assert.match(await page.title(), /DOWN$/);

@@ -56,7 +56,7 @@ await withSite(async ({ node1, node2, witness, open, url }) => {
   await node1.powerCut();
   await load(node2, 30);
   if (directory === undefined) {
-    await shown(page, "#timeline h3", "moved from node1 to node2");
+    await shown(page, ".outage", "Failover from node1 to node2");
     const { problems } = (await witness.status())!.health!;
     assert.deepEqual(problems.map(({ code }) => code).filter((code) => !EXPECTED.has(code)), []);
     assert.equal(await page.locator(".incident.warning, .incident.error").count(), 1);

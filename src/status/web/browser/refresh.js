@@ -89,11 +89,13 @@ async function refresh() {
 
 /** An old status must never be mistaken for the current one. */
 function showContact() {
+  // The page was loaded while the agent was silent, and its banner already says so.
+  if (!main.hasChildNodes()) return;
   const silence = performance.now() - answeredAt;
   // A hidden tab asks rarely, so it waits for the result of the request.
   const isOld = silence > TIMEOUT_MS && !(document.hidden && isAsking && stale.hidden);
   if (isOld && stale.hidden) {
-    const others = [...main.querySelectorAll("a")].map((link) => link.cloneNode(true));
+    const others = [...main.querySelectorAll("#groups a")].map((link) => link.cloneNode(true));
     stale.lastElementChild?.replaceChildren(
       ...others.flatMap((link, index) => [index === 0 ? "Try " : " or ", link]),
     );

@@ -2,17 +2,37 @@
 import { showsDetails } from "./problems.ts";
 import { count } from "../../../base/format.ts";
 import type { ClusterHealth, Readiness } from "../../health_types.ts";
-import { sharedLinks } from "../../shared_links.ts";
+import { type LinkState, linkStates, linksText } from "../../health/link_states.ts";
+import { Survey } from "../../health/survey.ts";
+import type { GroupOutage } from "../../timeline/group_outages.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
-import { type Dashboard, resourcesOn, toneOf } from "./model.ts";
-import { ago, badge, momentText, quiet, section, spanText } from "./parts.ts";
+import { type Dashboard, groupStates, nodeState, resourcesOn, toneOf } from "./model.ts";
+import { badge, momentText, quiet, section, spanText } from "./parts.ts";
 import { endpointPhrases } from "../../endpoints/wording.ts";
-import { evidenceLines } from "../../health/evidence_lines.ts";
+import { evidenceLines, hasOnlyStarted } from "../../health/evidence_lines.ts";
 import { rehearsedLines } from "../../rehearsal_status.ts";
 
+/** The diagnosis of the cluster, which all items share. */
+interface Diagnosis {
+  readonly health: ClusterHealth;
+  readonly survey: Survey;
+  readonly links: ReadonlyMap<string, readonly LinkState[]>;
+  readonly groups: ReadonlyMap<string, string>;
+  /** The outages in which a group moved, oldest first. */
+  readonly moves: readonly GroupOutage[];
+}
+
 /** The section. Groups that have no active node come first. */
-export function groupsByNode(dashboard: Dashboard, health: ClusterHealth): Element {
+export function groupsByNode(
+  dashboard: Dashboard,
+  health: ClusterHealth,
+  outages: readonly GroupOutage[] = [],
+): Element {
+  const survey = new Survey(dashboard.document);
+  const moves = outages.filter(({ move }) => move !== undefined);
+  const links = linkStates(survey);
+  const diagnosis = { health, survey, links, groups: groupStates(dashboard), moves };
   const { nodes, groups } = dashboard.document;
   const placeless = groups.filter(({ owner }) => !nodes.some(({ name }) => name === owner));
   return section(
@@ -22,19 +42,20 @@ export function groupsByNode(dashboard: Dashboard, health: ClusterHealth): Eleme
       "article",
       { "data-key": "" },
       element("h3", {}, "No active node"),
-      ...placeless.map((group) => groupItem(dashboard, health, group, null)),
+      ...placeless.map((group) => groupItem(dashboard, diagnosis, group, null)),
     ),
-    ...nodes.map((node) => nodeItem(dashboard, health, node)),
+    ...nodes.map((node) => nodeItem(dashboard, diagnosis, node)),
   );
 }
 
-function nodeItem(dashboard: Dashboard, health: ClusterHealth, node: NodeStatus): Element {
+function nodeItem(dashboard: Dashboard, diagnosis: Diagnosis, node: NodeStatus): Element {
   const groups = dashboard.document.groups.flatMap((group) => {
     const states = resourcesOn(dashboard, node, group);
-    if (group.owner === node.name) return [groupItem(dashboard, health, group, states)];
+    if (group.owner === node.name) return [groupItem(dashboard, diagnosis, group, states)];
     return states === null ? [] : [remainsItem(group, states)];
   });
-  const facts = nodeFacts({ ...node, links: sharedLinks(dashboard.document, node) });
+  const facts = nodeFacts(node, diagnosis.links.get(node.name)!);
+  const state = nodeState(diagnosis.survey, node);
   return element(
     "article",
     { "data-key": node.name },
@@ -43,7 +64,10 @@ function nodeItem(dashboard: Dashboard, health: ClusterHealth, node: NodeStatus)
       {},
       nodeTitle(dashboard, node),
       " ",
-      badge(node.state, toneOf(node.state)),
+      badge(
+        state === "not heard" ? `${state} by ${dashboard.document.node}` : state,
+        toneOf(state),
+      ),
       element("span", { class: "quiet" }, ` ${facts.join(", ")}`),
     ),
     ...groups,
@@ -61,14 +85,15 @@ function nodeTitle({ document, port }: Dashboard, { name, links }: NodeStatus): 
 }
 
 function nodeFacts(
-  { name, state, role, links, reach = {}, checks = {}, heardAgo }: NodeStatus,
+  { name, state, role, reach = {}, checks = {}, heardAgo }: NodeStatus,
+  links: readonly LinkState[],
 ): string[] {
   const facts = role === "witness" && name !== role ? [role] : [];
   if (state === "offline") {
     const last = heardAgo == null ? null : `last heartbeat ${spanText(heardAgo)} ago`;
     return [...facts, last ?? "no heartbeat received"];
   }
-  facts.push(`${links.filter(({ up }) => up).length} of ${count(links.length, "link")} up`);
+  facts.push(linksText(links, true));
   for (const [check, passes] of Object.entries(checks)) {
     facts.push(`check ${check} ${passes ? "passes" : "fails"}`);
   }
@@ -80,27 +105,25 @@ function nodeFacts(
 
 function groupItem(
   { document, now }: Dashboard,
-  health: ClusterHealth,
+  { health, groups, moves }: Diagnosis,
   group: GroupStatus,
   states: readonly string[] | null,
 ): Element {
   const { name, owner, reason } = group;
-  // Only the active node has this state. The others learn it from that node's findings.
-  const state = health.problems.some(({ id }) => id === `group-frozen:${name}`)
-    ? "frozen"
-    : group.state;
+  const state = groups.get(name)!;
   const readiness = health.failover.find((each) => each.group === name);
-  const move = document.failovers?.recent.find((each) => each.group === name);
+  const move = moves.findLast((each) => each.group === name);
   const tone = owner === null && state === "stopped" ? "error" : toneOf(state);
   // A group is running only while all its resources have been started.
-  const assumed = owner === null ? "stopped" : state === "running" ? "started" : "unknown";
+  const isStopped = owner === null && state !== "unknown";
+  const assumed = isStopped ? "stopped" : state === "running" ? "started" : "unknown";
   // The last check of a resource is older than the loss of the lease.
   const shown = (its: string) => state === "frozen" && toneOf(its) === "good" ? state : its;
   return element(
     "div",
     { class: `group ${tone}`, "data-key": name },
     element("h4", {}, `${name} `, badge(state, tone)),
-    state !== "running" && !showsDetails(health, name) && reason !== undefined &&
+    group.state !== "running" && !showsDetails(health, name) && reason !== undefined &&
       element("p", {}, reason),
     resourceList(group, (states ?? group.resources.map(() => assumed)).map(shown)),
     state === "running" && readiness !== undefined && readinessLine(group, readiness),
@@ -108,19 +131,27 @@ function groupItem(
     ...(readiness ? [...evidenceLines(document, readiness), ...rehearsedLines(readiness)] : []).map(
       (line) => quiet(line),
     ),
-    move && quiet(`Last ${move.kind} ${ago(move.at, now)}, from ${move.from} to ${move.to}`),
-    ...(group.endpoint
-      ? endpointPhrases(group.endpoint, 5, (at) => momentText(new Date(at), now))
-      : []).map((phrase) => quiet(phrase[0]!.toUpperCase() + phrase.slice(1))),
+    move && quiet(moveText(move, now)),
+    ...(group.endpoint ? endpointPhrases(group.endpoint, 0) : []).map((phrase) =>
+      quiet(phrase[0]!.toUpperCase() + phrase.slice(1))
+    ),
   );
 }
 
-function readinessLine({ instanceOf }: GroupStatus, readiness: Readiness): Element {
+function moveText({ move, from, to, end }: GroupOutage, now: number): string {
+  return `Last ${move} at ${momentText(new Date(end!), now)}, from ${from} to ${to}`;
+}
+
+function readinessLine(group: GroupStatus, readiness: Readiness): Element {
   const { ready, reason, doubt, untested } = readiness;
   const line = (tone: string, text: string) => element("p", { class: `readiness ${tone}` }, text);
   if (!ready) return line("warning", `Cannot fail over: ${reason}`);
   if (doubt) return line("warning", `Might not work after a failover: ${doubt}`);
   if (untested) return line("warning", "Failover is untested");
+  if (hasOnlyStarted(group, readiness)) {
+    return line("warning", "Can fail over, but the service has only started on the other node");
+  }
+  const { instanceOf } = group;
   return line("good", instanceOf === undefined ? "Can fail over now" : "Also runs on another node");
 }
 

@@ -1,8 +1,21 @@
 /** What the dashboard shows, combined from the status document and the reports of all nodes. */
+import { reportedHealth } from "../../health/health.ts";
+import { untoldGroups } from "../../health/quorum_problems.ts";
+import { Survey } from "../../health/survey.ts";
 import type { MergedLog } from "../../timeline/types.ts";
 import type { GroupStatus, NodeStatus, StatusDocument, VolumeStatus } from "../../types.ts";
 import type { NodeReport, ReplicaReport } from "../node_report.ts";
 import type { Series } from "./history.ts";
+
+const FAULTS = [
+  "offline",
+  "failed",
+  "unclean",
+  "frozen",
+  "suspended",
+  "unresponsive",
+  "not serving",
+];
 
 /** Everything from which the page is built. */
 export interface Dashboard {
@@ -95,12 +108,34 @@ export function resourcesOn(
   return states?.length === group.resources.length ? states : null;
 }
 
+/** The state of a group according to the diagnosis, which knows more than the group's record. */
+export function groupStates({ document }: Dashboard): Map<string, string> {
+  const survey = new Survey(document);
+  const { problems } = reportedHealth(document);
+  const untold = untoldGroups(survey);
+  const stopped = new Set(problems.flatMap(({ stops = [] }) => stops));
+  const stateOf = (group: GroupStatus) => {
+    const { name, state, owner } = group;
+    if (untold.includes(name) && owner !== document.node) return "unknown";
+    if (state !== "running") return state;
+    if (!survey.isActive(group)) return "frozen";
+    return stopped.has(name) || !survey.isServing(group) ? "not serving" : state;
+  };
+  return new Map(document.groups.map((group) => [group.name, stateOf(group)]));
+}
+
+/** The state of a node. A silence that no other node confirms is only an observation. */
+export function nodeState(survey: Survey, node: NodeStatus): string {
+  if (node.state !== "offline" || node.stopping) return node.state;
+  const isAlone = survey.online.length === 1;
+  const isHeard = survey.online.some((other) => survey.isHeardBy(node, other));
+  return isAlone || isHeard ? "not heard" : node.state;
+}
+
 /** The colour for the state of a node, a group or a resource. */
 export function toneOf(state: string): Tone {
   if (["online", "running", "attached"].includes(state)) return "good";
-  if (["offline", "failed", "unclean", "frozen", "suspended", "unresponsive"].includes(state)) {
-    return "error";
-  }
+  if (FAULTS.includes(state)) return "error";
   return state === "stopped" ? "plain" : "warning";
 }
 

@@ -20,15 +20,18 @@ export function quiet(...content: readonly Child[]): Element {
   return element("p", { class: "quiet" }, ...content);
 }
 
-/** Formats a time as `12:00:07` in the node's time zone, which its log also uses. */
-export function clockText(at: Date): string {
-  return [at.getHours(), at.getMinutes(), at.getSeconds()].map(two).join(":");
+/**
+ * Formats a time as `12:00:07 UTC`. The texts of problems and events contain times in UTC, so any
+ * other zone would put two zones on one page.
+ */
+export function clockText(at: Date, isPrecise = false): string {
+  return `${at.toISOString().slice(11, isPrecise ? 23 : 19)} UTC`;
 }
 
 /** The time of day, preceded by the date unless that is today. */
 export function momentText(at: Date, now: number): string {
-  if (at.toDateString() === new Date(now).toDateString()) return clockText(at);
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${clockText(at)}`;
+  const day = at.toISOString().slice(0, 10);
+  return new Date(now).toISOString().startsWith(day) ? clockText(at) : `${day} ${clockText(at)}`;
 }
 
 /** A `time` element. */
@@ -48,8 +51,4 @@ export function spanText(milliseconds: number): string {
   if (minutes < 60) return `${minutes} min`;
   if (milliseconds < 2 * DAY) return formatDuration(minutes * 60_000);
   return `${Math.floor(milliseconds / DAY)} days`;
-}
-
-function two(value: number): string {
-  return String(value).padStart(2, "0");
 }

@@ -3,10 +3,18 @@
  * to which every node has one connection, and replication is an arrow above them.
  */
 import { count, formatMilliseconds } from "../../../base/format.ts";
-import { sharedLinks } from "../../shared_links.ts";
+import { type LinkState, linkStates } from "../../health/link_states.ts";
+import { Survey } from "../../health/survey.ts";
 import type { LinkStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
-import { type Dashboard, type Replication, type Tone, toneOf } from "./model.ts";
+import {
+  type Dashboard,
+  groupStates,
+  nodeState,
+  type Replication,
+  type Tone,
+  toneOf,
+} from "./model.ts";
 
 /** Sizes in the units of the drawing, which are about one pixel on a phone. */
 const BOX = { width: 108, height: 66 };
@@ -27,9 +35,13 @@ interface Arrow {
 /** Draws the diagram. Everything in it is also available as text in other sections. */
 export function picture(dashboard: Dashboard, replications: readonly Replication[]): Element {
   const { nodes } = dashboard.document;
+  const survey = new Survey(dashboard.document);
+  const links = linkStates(survey);
+  const states = groupStates(dashboard);
   const arrows = arrowsOf(nodes, replications);
   const top = arrows.length * ARROW_ROW + (arrows.length > 0 ? 14 : 2);
   const networks = Math.max(0, ...nodes.map(({ links }) => links.length));
+  const observer = `as measured by ${shortened(dashboard.document.node)}`;
   const width = nodes.length * COLUMN;
   const height = top + BOX.height + networks * NETWORK_ROW + 18;
   return shape(
@@ -40,9 +52,10 @@ export function picture(dashboard: Dashboard, replications: readonly Replication
       role: "img",
       "aria-label": "Diagram of the nodes, their heartbeat links and the replication",
     },
-    ...Array.from({ length: networks }, (_, link) => network(dashboard, link, top + BOX.height)),
+    ...Array.from({ length: networks }, (_, link) => network(nodes, links, link, top + BOX.height)),
+    networks > 0 && shape("text", { x: 4, y: height - 6, class: "caption observer" }, observer),
     ...arrows.map((arrow, row) => arrowShape(arrow, row, arrows.length, top)),
-    ...nodes.map((node, column) => nodeBox(dashboard, node, middleOf(column), top)),
+    ...nodes.map((node, column) => nodeBox(survey, states, node, middleOf(column), top)),
   );
 }
 
@@ -83,28 +96,43 @@ function arrowShape(arrow: Arrow, row: number, rows: number, top: number): Eleme
   );
 }
 
-function nodeBox({ document }: Dashboard, node: NodeStatus, x: number, y: number): Element {
-  const { name, state, role } = node;
-  const owned = document.groups.filter(({ owner }) => owner === name);
-  const isActive = state !== "offline" && owned.length > 0;
-  const trouble = owned.find((group) => group.state !== "running")?.state;
-  const tone = toneOf(isActive && state === "online" ? trouble ?? state : state);
+function nodeBox(
+  survey: Survey,
+  groupStates: ReadonlyMap<string, string>,
+  node: NodeStatus,
+  x: number,
+  y: number,
+): Element {
+  const { name, role } = node;
+  const state = nodeState(survey, node);
+  const isSilent = node.state === "offline";
+  const owned = survey.document.groups.filter(({ owner }) => owner === name);
+  const isActive = !isSilent && owned.length > 0;
+  const troubles = owned.map((it) => groupStates.get(it.name)!).filter((it) => it !== "running");
+  const trouble = troubles.find((it) => toneOf(it) === "error") ?? troubles[0];
+  const tone = toneOf(isActive ? trouble ?? state : state);
   const usual = role === "witness" ? "votes only" : isActive ? trouble ?? "ACTIVE" : "passive";
   const groups = owned.length === 1 ? shortened(owned[0]!.name) : count(owned.length, "group");
-  const middle = y + (isActive ? 0 : 8);
+  const observer = state === "not heard" && `by ${shortened(survey.document.node)}`;
+  const third = isActive ? groups : observer;
+  const middle = y + (third ? 0 : 8);
   return shape(
     "g",
-    { class: `node ${tone}${isActive ? " active" : ""}${state === "offline" ? " broken" : ""}` },
+    { class: `node ${tone}${isActive ? " active" : ""}${isSilent ? " broken" : ""}` },
     shape("title", {}, name),
     shape("rect", { x: x - BOX.width / 2, y, ...BOX, rx: 9 }),
     shape("text", { x, y: middle + 23, class: "name" }, shortened(name)),
     shape("text", { x, y: middle + 40, class: "role" }, state === "online" ? usual : state),
-    isActive && shape("text", { x, y: middle + 56 }, groups),
+    third && shape("text", { x, y: middle + 56 }, third),
   );
 }
 
-function network({ document }: Dashboard, index: number, top: number): Element {
-  const { nodes } = document;
+function network(
+  nodes: readonly NodeStatus[],
+  states: ReadonlyMap<string, readonly LinkState[]>,
+  index: number,
+  top: number,
+): Element {
   const y = top + (index + 1) * NETWORK_ROW;
   const connections = nodes.flatMap((node, column) => {
     const { links } = node;
@@ -112,7 +140,7 @@ function network({ document }: Dashboard, index: number, top: number): Element {
     // Later networks connect further left, so that no line crosses a label.
     const x = middleOf(column) - BOX.width / 2 + 12 + (links.length - 1 - index) * 14;
     if (link === undefined) return [];
-    return [connection(link, lookOf(sharedLinks(document, node)[index]), x, top, y)];
+    return [connection(link, lookOf(link, states.get(node.name)![index]!), x, top, y)];
   });
   return shape(
     "g",
@@ -126,11 +154,15 @@ function network({ document }: Dashboard, index: number, top: number): Element {
 /** The classes and the label of a connection. */
 type Look = readonly [classes: string, label: string];
 
-/** `link` is undefined if the answering node is not on that network. */
-function lookOf(link: LinkStatus | undefined): Look {
-  if (link === undefined) return ["plain", "not measured"];
-  const { up, narrow, loss = 0, roundTripMs } = link;
-  if (!up) return ["error broken", "down"];
+function lookOf(
+  { narrow, frequentLoss: loss = 0, roundTripMs, up }: LinkStatus,
+  state: LinkState,
+): Look {
+  if (state === "unmeasured") return ["plain", "not measured"];
+  if (state === "unknown") return ["plain broken", "unknown"];
+  if (state === "down") return ["error broken", "down"];
+  // The measurements of the answering node show the fault of its own link.
+  if (!up) return ["good", "up"];
   const isLossy = loss >= 0.01;
   const trip = roundTripMs === undefined ? "up" : formatMilliseconds(roundTripMs);
   const fault = narrow ? "MTU mismatch" : isLossy ? `${Math.round(100 * loss)} % loss` : null;

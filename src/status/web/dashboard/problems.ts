@@ -3,6 +3,9 @@ import { hasTrait } from "../../../explanations/problem_codes.ts";
 import { count } from "../../../base/format.ts";
 import { acknowledgementText } from "../../health/acknowledged.ts";
 import { isNotice, noticeKinds } from "../../health/notices.ts";
+import { untoldGroups } from "../../health/quorum_problems.ts";
+import { Survey } from "../../health/survey.ts";
+import type { StatusDocument } from "../../types.ts";
 import type { ClusterHealth, Problem, Remedy, Step, Verdict } from "../../health_types.ts";
 import { type Element, element } from "../tree.ts";
 import type { Dashboard, Tone } from "./model.ts";
@@ -24,7 +27,7 @@ export function verdictBand({ document, now }: Dashboard, health: ClusterHealth)
     "header",
     { id: "verdict", class: VERDICT_TONES[health.verdict] },
     element("strong", { role: "status" }, health.verdict),
-    element("div", {}, element("h1", {}, cluster), element("p", {}, summaryOf(health))),
+    element("div", {}, element("h1", {}, cluster), element("p", {}, summaryOf(document, health))),
     element(
       "p",
       { class: "source" },
@@ -67,7 +70,7 @@ export function showsDetails(health: ClusterHealth, group: string | undefined): 
   );
 }
 
-function summaryOf(health: ClusterHealth): string {
+function summaryOf(document: StatusDocument, health: ClusterHealth): string {
   const stuck = health.failover.filter(({ ready }) => !ready).map(({ group }) => group);
   const alarms = alarmsOf(health).length;
   const problems = alarms === 0
@@ -75,15 +78,25 @@ function summaryOf(health: ClusterHealth): string {
       ? "All warnings are acknowledged."
       : "No problems."
     : `${count(alarms, "problem")} ${alarms === 1 ? "needs" : "need"} attention.`;
-  if (health.verdict === "DOWN") return `A group is not serving. ${problems}`;
+  if (health.verdict === "DOWN") return `${outageText(document)} ${problems}`;
   if (health.failover.length === 0) return problems;
-  if (stuck.length === 0 && health.failover.some(({ doubt }) => doubt)) {
-    return `${problems} A group might not work after a failover.`;
-  }
-  if (stuck.length > 0) return `${problems} Failover is not possible for ${groupsText(stuck)}.`;
   const untested = health.failover.filter((each) => each.untested).map(({ group }) => group);
-  if (untested.length > 0) return `${problems} Failover is untested for ${groupsText(untested)}.`;
-  return `${problems} Every group can fail over.`;
+  const limits = [
+    stuck.length > 0 && `Failover is not possible for ${groupsText(stuck)}.`,
+    health.failover.some(({ doubt }) => doubt) && "A group might not work after a failover.",
+    untested.length > 0 && `Failover is untested for ${groupsText(untested)}.`,
+  ].filter(Boolean);
+  return `${problems} ${limits.join(" ") || "Every group can fail over."}`;
+}
+
+function outageText(document: StatusDocument): string {
+  const survey = new Survey(document);
+  const untold = untoldGroups(survey);
+  const certain = "A group is not serving.";
+  if (untold.length === 0) return certain;
+  const doubt = `${document.node} has no quorum, and cannot tell whether ${groupsText(untold)} ` +
+    `${untold.length === 1 ? "is" : "are"} serving.`;
+  return untold.length < survey.stopped.length ? `${certain} ${doubt}` : doubt;
 }
 
 function groupsText(names: readonly string[]): string {
@@ -106,7 +119,10 @@ function problemCard(problem: Problem, now: number): Element {
       element("p", {}, consequence),
       problem.acknowledged !== undefined &&
         element("p", {}, acknowledgementText(problem.acknowledged)),
-      quiet(badge(problem.acknowledged ? "acknowledged" : severity, tone), ` ${code}${lasted}`),
+      quiet(
+        badge(problem.acknowledged ? "acknowledged" : severity, tone),
+        ` ${code}${problem.planned ? " (planned)" : ""}${lasted}`,
+      ),
     ),
     remedies.length > 0 && element("div", { class: "remedies" }, ...remedies.map(remedyBlock)),
   );

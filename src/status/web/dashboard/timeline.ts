@@ -1,104 +1,151 @@
-/** The newest incidents on all nodes. Each one can be expanded to show its events. */
-import type { Rule } from "../../../explanations/rules.ts";
-import type { ClusterHealth } from "../../health_types.ts";
-import { reportedHealth } from "../../health/health.ts";
-import { showsDetails } from "./problems.ts";
-import { count, formatFacts } from "../../../base/format.ts";
+/** The outages of the groups and all other incidents. Each can be expanded to show its events. */
+import { count, formatDowntime, formatFacts } from "../../../base/format.ts";
 import { eventText } from "../../event_text.ts";
+import { reportedHealth } from "../../health/health.ts";
 import { outagesOf } from "../../phases/outages.ts";
 import type { Outage } from "../../phases/types.ts";
+import type { Condition } from "../../timeline/conditions.ts";
+import type { GroupOutage } from "../../timeline/group_outages.ts";
 import { type Incident, incidentsOf } from "../../timeline/incidents.ts";
 import { caveatsOf, loggerOf } from "../../timeline/merge.ts";
+import { downMsOf, outageFacts, outageTitle } from "../../timeline/outage_wording.ts";
 import type { MergedEvent } from "../../timeline/types.ts";
-import { type Element, element } from "../tree.ts";
-import type { Dashboard, Replication } from "./model.ts";
+import { type Child, type Element, element } from "../tree.ts";
+import type { Dashboard } from "./model.ts";
 import { ago, badge, clockText, momentText, quiet, section, spanText, time } from "./parts.ts";
 import { outageList } from "./phases.ts";
+import { alarmsOf } from "./problems.ts";
 
-/** These limits bound the size of the page. */
-const INCIDENTS = 10;
+/** These limits bound the size of the page. Whatever exceeds one is counted, and can be reached. */
+const NEWEST = 10;
 const EVENTS = 120;
 const LETTERS = 600;
-/** Routine entries beyond this number are omitted, so that they do not displace real incidents. */
-const ROUTINE = 4;
+const LINES = 4;
 
 const TONES = { error: "error", warning: "warning", info: "plain", debug: "plain" } as const;
 
-/** The titles of the events whose texts all quote the same failure of a service. */
-const TITLES: Partial<Record<Rule, (event: MergedEvent) => string>> = {
-  "failed": ({ group, node }) => `Group ${group} failed on ${node}`,
-  "failed-held": ({ group, node }) => `Group ${group} failed on ${node} in maintenance mode`,
-  "start-failed": ({ known, node }) => `${known.resource} did not start on ${node}`,
-  "restart": ({ known, node }) => `${known.resource} failed on ${node} and was restarted`,
-  "restarts-used-up": ({ known, node }) => `${known.resource} has no restart left on ${node}`,
-  "no-candidate": ({ group }) => `No node can run group ${group}`,
-  "retrying": ({ group, node }) => `${node} keeps retrying group ${group}`,
-  "instance-waits": ({ group }) => `Instance ${group} cannot run`,
-  "failover": ({ group, node }) => `Group ${group} failed over to ${node}`,
-};
-const FAILURES: readonly string[] = ["failed", "failed-held", "restart"] satisfies Rule[];
+/** What all entries need. */
+interface Context {
+  readonly node: string;
+  readonly now: number;
+  readonly phases: ReadonlyMap<MergedEvent, Outage>;
+  /** Whether the cluster has no problem now, which ends every earlier warning. */
+  readonly isWell: boolean;
+}
 
-/** The section, with the newest incident first. */
+/** The section, with the newest incident first. It leads to the incidents that exceed `limit`. */
 export function timeline(
   { document, log, now }: Dashboard,
-  replications: readonly Replication[],
+  outages: readonly GroupOutage[],
+  limit = NEWEST,
 ): Element {
-  const replicated = replications.flatMap(({ group, nodes }) =>
-    group && nodes.length > 1 ? [group] : []
-  );
-  let routine = 0;
-  const incidents = incidentsOf(log.events, replicated).reverse()
-    .filter(({ level, headline }) =>
-      level !== "info" || headline.rule === "switchover" || ++routine <= ROUTINE
-    ).slice(0, INCIDENTS);
-  const caveats = caveatsOf(log, incidents.at(-1)?.events[0]?.time, (at) => momentText(at, now));
+  const all = incidentsOf(document, log.events, outages).reverse();
+  const shown = all.slice(0, limit);
+  const older = all.slice(limit);
+  const from = older.length === 0 ? "" : new Date(shown.at(-1)!.at).toISOString();
+  const caveats = caveatsOf(log, from, (at) => momentText(at, now));
   const health = reportedHealth(document);
-  const outages = outagesOf(log.events);
+  const isWell = alarmsOf(health).length === 0 && !health.problems.some((it) => it.acknowledged);
+  const context = { node: document.node, now, phases: outagesOf(log.events), isWell };
+  const hidden = count(older.flatMap(({ outages }) => outages).length, "outage");
+  const entries = older.length === 1 ? "entry" : "entries";
   return section(
     "timeline",
-    "Timeline of all nodes",
+    "Outages and events",
     element("div", {}, ...caveats.map((text) => element("p", { class: "caveat" }, text))),
-    incidents.length === 0 ? quiet("No events have been logged.") : element(
-      "ol",
-      {},
-      ...incidents.map((incident) => incidentItem(incident, outages, health, now)),
-    ),
+    shown.length === 0
+      ? quiet("No events have been logged.")
+      : element("ol", {}, ...shown.map((incident) => incidentItem(incident, context))),
+    older.length > 0 &&
+      element("a", { href: "timeline" }, `Show ${older.length} older ${entries} (${hidden})`),
   );
 }
 
-function incidentItem(
-  incident: Incident,
-  outages: ReadonlyMap<MergedEvent, Outage>,
-  health: ClusterHealth,
-  now: number,
-): Element {
-  const { level, headline, highlights, events, resolvedAt } = incident;
-  const first = events[0]!;
-  const failed = events.filter(({ rule }) => FAILURES.includes(rule)).map(({ group }) => group);
-  const titleOf = (event: MergedEvent) =>
-    failed.includes(event.group) && TITLES[event.rule as Rule]?.(event) || textOf(event);
-  const lasted = resolvedAt && spanText(Date.parse(resolvedAt) - Date.parse(first.time));
+function incidentItem(incident: Incident, context: Context): Element {
+  const { at, level, outages, events } = incident;
+  const { now, phases } = context;
+  const [first] = events;
+  const began = new Date(at).toISOString();
+  const [title, ...lines] = linesOf(incident, context);
+  const items = lines.map((line) => element("li", {}, line));
   const nodes = [...new Set(events.map(loggerOf))].sort().join(", ");
   return element(
     "li",
-    { class: `incident ${TONES[level]}`, "data-key": `${loggerOf(first)} ${first.id}` },
+    {
+      class: `incident ${TONES[level]}${outages.length > 0 ? " outage" : ""}`,
+      "data-key": first === undefined ? outages[0]!.group : `${loggerOf(first)} ${first.id}`,
+    },
     quiet(
-      time(first.time, momentText(new Date(first.time), now)),
-      `, ${ago(first.time, now)} `,
-      level !== "info" && badge(level, TONES[level]),
-      " ",
-      lasted !== null && badge(`resolved after ${lasted}`, "good"),
+      time(began, momentText(new Date(at), now)),
+      `, ${ago(began, now)} `,
+      stateBadge(incident, context),
     ),
-    element("h3", {}, showsDetails(health, headline.group) ? titleOf(headline) : textOf(headline)),
-    element("ul", {}, ...highlights.map((event) => element("li", {}, titleOf(event)))),
-    outageList(events.flatMap((event) => outages.get(event) ?? [])),
-    element(
+    element("h3", {}, title),
+    element("ul", {}, ...items.slice(0, LINES)),
+    items.length > LINES && element(
+      "details",
+      { "data-key": "more" },
+      element("summary", {}, `${items.length - LINES} more`),
+      element("ul", {}, ...items.slice(LINES)),
+    ),
+    outageList(events.flatMap((event) => phases.get(event) ?? [])),
+    first !== undefined && element(
       "details",
       {},
       element("summary", {}, `${count(events.length, "event")} on ${nodes}`),
       element("ol", { class: "events" }, ...eventItems(events)),
     ),
   );
+}
+
+/** The state of what the title reports. */
+function stateBadge({ level, outages, conditions }: Incident, { isWell }: Context): Child {
+  const [outage] = outages;
+  const [condition] = conditions;
+  if (outage?.state === "unknown") return badge("unknown", "warning");
+  if (outage?.state === "ongoing") return badge("ongoing", outage.planned ? "warning" : "error");
+  if (outage) return outage.planned ? badge("planned", "plain") : badge("resolved", "good");
+  if (condition?.end === null) return badge("ongoing", TONES[level]);
+  if (condition) return badge("resolved", "good");
+  return level !== "info" && (isWell ? badge("no problem now", "good") : badge(level, level));
+}
+
+/** The title, and the further lines. */
+function linesOf({ outages, conditions, warnings, news }: Incident, context: Context): string[] {
+  // An outage causes many warnings, and its own lines state the failure of its group.
+  const isExplained = ({ group, level }: MergedEvent) =>
+    outages.some((it) => it.group === group || level !== "error");
+  const lines = [
+    ...outageLines(outages, context),
+    ...conditions.map(conditionText),
+    ...warnings.filter((event) => !isExplained(event)).map(firstSentence),
+  ];
+  return lines.length > 0 || news === undefined ? lines : [firstSentence(news)];
+}
+
+function outageLines(outages: readonly GroupOutage[], { node, now }: Context): string[] {
+  const [first] = outages;
+  if (first === undefined) return [];
+  const factsOf = (it: GroupOutage) => outageFacts(it, (at) => momentText(new Date(at), now));
+  if (outages.length === 1) return [outageTitle(first, node, now), ...factsOf(first)];
+  const longest = Math.max(...outages.map((it) => downMsOf(it, now) ?? NaN));
+  const isKnown = longest >= 0 && outages.every(({ after }) => after === undefined);
+  const span = isKnown ? `up to ${formatDowntime(longest)}` : "an unknown time";
+  const title = {
+    over: `${outages.length} groups were down for ${span}`,
+    ongoing: `${outages.length} groups have been down for ${span}`,
+    unknown: `${node} cannot tell whether ${outages.length} groups are serving`,
+  }[first.state];
+  return [title, ...outages.map((it) => `${outageTitle(it, node, now)}. ${factsOf(it).join(" ")}`)];
+}
+
+function conditionText({ text, at, end }: Condition): string {
+  return typeof end === "number" ? `${text} for ${spanText(end - at)}` : text;
+}
+
+/** The later sentences of an event are advice, which may no longer apply. */
+function firstSentence(event: MergedEvent): string {
+  return limited(eventText(event).split(/\. (?=[A-Z])/)[0]!);
 }
 
 function eventItems(events: readonly MergedEvent[]): Element[] {
@@ -114,20 +161,17 @@ function eventItems(events: readonly MergedEvent[]): Element[] {
 
 function eventItem(event: MergedEvent): Element {
   const { time: at, level, rule, group, known } = event;
-  const when = new Date(at);
-  const precise = `${clockText(when)}.${String(when.getMilliseconds()).padStart(3, "0")}`;
   const facts = group === undefined ? "" : formatFacts(known);
   return element(
     "li",
     { class: TONES[level] },
-    quiet(time(at, precise), ` ${loggerOf(event)} ${level === "info" ? "" : `${level} `}${rule}`),
-    textOf(event),
+    quiet(
+      time(at, clockText(new Date(at), true)),
+      ` ${loggerOf(event)} ${level === "info" ? "" : `${level} `}${rule}`,
+    ),
+    limited(eventText(event)),
     facts !== "" && element("span", { class: "quiet" }, ` [${limited(facts)}]`),
   );
-}
-
-function textOf(event: MergedEvent): string {
-  return limited(eventText(event));
 }
 
 function limited(text: string): string {

@@ -10,11 +10,12 @@
  * @module
  */
 import { reportedHealth } from "../../health/health.ts";
+import { groupOutages } from "../../timeline/group_outages.ts";
 import { type Element, element } from "../tree.ts";
 import { graphs } from "./graphs.ts";
 import { groupsByNode } from "./groups.ts";
 import { type Dashboard, replicationOf } from "./model.ts";
-import { section } from "./parts.ts";
+import { clockText, section } from "./parts.ts";
 import { picture } from "./picture.ts";
 import { alarmsOf, noticeList, problemList, verdictBand } from "./problems.ts";
 import { timeline } from "./timeline.ts";
@@ -32,6 +33,7 @@ export function viewOf(dashboard: Dashboard): View {
   const { document, series, now } = dashboard;
   const health = reportedHealth(document);
   const replications = document.volumes.map((volume) => replicationOf(dashboard, volume));
+  const outages = groupOutages(document, dashboard.log, now);
   const alarms = alarmsOf(health).length;
   const view = element(
     "main",
@@ -47,12 +49,31 @@ export function viewOf(dashboard: Dashboard): View {
         picture(dashboard, replications),
         ...replications.map((replication) => volumeItem(dashboard, replication)),
       ),
-      groupsByNode(dashboard, health),
+      groupsByNode(dashboard, health, outages),
       replications.length > 0 && graphs(series),
       noticeList(health, now),
     ),
-    timeline(dashboard, replications),
+    timeline(dashboard, outages),
   );
   const title = `${alarms === 0 ? "" : `(${alarms}) `}${document.cluster}: ${health.verdict}`;
+  return { title, view };
+}
+
+/** Builds the page that has every incident. It does not change while it is being read. */
+export function wholeTimeline(dashboard: Dashboard): View {
+  const { document, log, now } = dashboard;
+  const title = `${document.cluster}: all outages and events`;
+  const view = element(
+    "main",
+    { class: "archive" },
+    element("h1", {}, title),
+    element(
+      "p",
+      {},
+      `Reported by ${document.node} at ${clockText(new Date(now))}. This page is not updated. `,
+      element("a", { href: "." }, "Show the present state"),
+    ),
+    timeline(dashboard, groupOutages(document, log, now), Infinity),
+  );
   return { title, view };
 }
