@@ -11,6 +11,9 @@ interface Fault {
   repair?(node: Node): Promise<void> | void;
 }
 
+/** A Primary remembers for `deadtime` that its peer was down, and would drop it sooner. */
+const REST_MS = 3000;
+
 const stall = (milliseconds: number): Fault => ({
   async begin(node) {
     node.pause();
@@ -40,7 +43,7 @@ export async function* measurePassiveFaults(
     while (pauses.length < rounds) {
       const client = new Committer(await alpha.nbd(), 10);
       // The pause depends on the time since the last heartbeat.
-      await sleep(1000 + 200 * Math.random());
+      await sleep(REST_MS + 200 * Math.random());
       await begin(beta);
       await sleep(100);
       const commits = await client.stop();
