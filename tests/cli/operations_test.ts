@@ -4,7 +4,7 @@ import { changeLine, outcomeLines } from "../../src/cli/config/config_push.ts";
 import { explainGroup } from "../../src/cli/inspect/explain_group.ts";
 import { healthOf } from "../../src/status/health/health.ts";
 import { statusLines } from "./status_output.ts";
-import type { GroupOutage } from "../../src/status/timeline/group_outages.ts";
+import type { GroupOutage } from "../../src/status/incidents/group_outages.ts";
 import type { GroupStatus, StatusDocument } from "../../src/status/types.ts";
 import { configOf, SAMPLE } from "../config/sample.ts";
 import { DOCUMENT, HEALTHY, note, RUNNING, withApi } from "../status/fixtures.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { RULES } from "../../src/explanations/rules.ts";
-import { groupOutages } from "../../src/status/timeline/group_outages.ts";
-import { incidentsOf } from "../../src/status/timeline/incidents.ts";
+import { groupOutages } from "../../src/status/incidents/group_outages.ts";
+import { incidentsOf } from "../../src/status/incidents/incidents.ts";
 import type { LogSource, MergedEvent } from "../../src/status/timeline/types.ts";
 import type { StatusDocument } from "../../src/status/types.ts";
 import { Recorder } from "../../src/status/web/dashboard/recorder.ts";

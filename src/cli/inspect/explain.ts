@@ -18,7 +18,7 @@ import { loadConfig } from "../../config/load.ts";
 import { didYouMean } from "../../config/syntax/suggest.ts";
 import { PAGE } from "../../status/journal.ts";
 import type { JournalEntry } from "../../status/journal_entries.ts";
-import { groupOutages } from "../../status/timeline/group_outages.ts";
+import { groupOutages } from "../../status/incidents/group_outages.ts";
 import { lastOutage } from "../../status/phases/outages.ts";
 import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { defineCommand } from "../base/command.ts";

@@ -5,8 +5,6 @@
  * - `node_log.ts` holds the newest events of one node, with their times on that clock.
  * - `merge.ts` merges these logs, and describes missing events and wrong clocks.
  * - `stored_copies.ts` defines the file that holds the copies of other nodes' logs.
- * - `group_outages.ts` derives the outages of the groups, with `group_trace.ts` and `silences.ts`.
- * - `conditions.ts` derives the other faults, and `incidents.ts` arranges both with their events.
  *
  * The types in this file are the response of `GET /v1/events/all`.
  *

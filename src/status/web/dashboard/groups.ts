@@ -4,7 +4,7 @@ import { count } from "../../../base/format.ts";
 import type { ClusterHealth, Readiness } from "../../health_types.ts";
 import { type LinkState, linkStates, linksText } from "../../health/link_states.ts";
 import { Survey } from "../../health/survey.ts";
-import type { GroupOutage } from "../../timeline/group_outages.ts";
+import type { GroupOutage } from "../../incidents/group_outages.ts";
 import type { GroupStatus, NodeStatus } from "../../types.ts";
 import { type Child, type Element, element } from "../tree.ts";
 import { type Dashboard, groupStates, nodeState, resourcesOn, toneOf } from "./model.ts";

@@ -10,7 +10,7 @@
  * @module
  */
 import { reportedHealth } from "../../health/health.ts";
-import { groupOutages } from "../../timeline/group_outages.ts";
+import { groupOutages } from "../../incidents/group_outages.ts";
 import { type Element, element } from "../tree.ts";
 import { graphs } from "./graphs.ts";
 import { groupsByNode } from "./groups.ts";

@@ -8,8 +8,8 @@ import type { Rule } from "../../explanations/rules.ts";
 import { reportedHealth } from "../health/health.ts";
 import { Survey } from "../health/survey.ts";
 import type { StatusDocument } from "../types.ts";
-import { loggerOf, timeOf } from "./merge.ts";
-import type { MergedEvent } from "./types.ts";
+import { loggerOf, timeOf } from "../timeline/merge.ts";
+import type { MergedEvent } from "../timeline/types.ts";
 
 /** A fault as one event reports it. */
 export interface Report {

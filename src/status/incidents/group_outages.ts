@@ -10,9 +10,9 @@ import { isStoppedByOperator, Survey } from "../health/survey.ts";
 import type { Problem } from "../health_types.ts";
 import type { GroupStatus, StatusDocument } from "../types.ts";
 import { type Gap, GroupTrace, NODE_RULES } from "./group_trace.ts";
-import { loggerOf, timeOf } from "./merge.ts";
+import { loggerOf, timeOf } from "../timeline/merge.ts";
 import { Silences } from "./silences.ts";
-import type { MergedEvent, MergedLog } from "./types.ts";
+import type { MergedEvent, MergedLog } from "../timeline/types.ts";
 
 /** Requests notice the start and the end of an outage up to this many milliseconds late. */
 const REQUEST_DELAY = 2000;

@@ -6,9 +6,9 @@
  * that is cut off. Such a report only dates a loss that a later start has proven.
  */
 import type { Rule } from "../../explanations/rules.ts";
-import { loggerOf, timeOf } from "./merge.ts";
+import { loggerOf, timeOf } from "../timeline/merge.ts";
 import type { Onset, Silences } from "./silences.ts";
-import type { MergedEvent } from "./types.ts";
+import type { MergedEvent } from "../timeline/types.ts";
 
 /** A period in which a group did not serve. Times are milliseconds since 1970. */
 export interface Gap extends Onset {

@@ -1,13 +1,19 @@
 /**
  * The entries of the timeline. Each outage is an entry, and the events around it are its details. The
  * remaining events are grouped by time, so that every event is in exactly one entry.
+ *
+ * - `group_outages.ts` derives the outages, with `group_trace.ts` and `silences.ts`.
+ * - `outage_wording.ts` describes them.
+ * - `conditions.ts` derives the other faults.
+ *
+ * @module
  */
 import type { Rule } from "../../explanations/rules.ts";
 import type { StatusDocument } from "../types.ts";
 import { type Condition, conditionsOf, type Report, reportsIn } from "./conditions.ts";
 import type { GroupOutage } from "./group_outages.ts";
-import { timeOf } from "./merge.ts";
-import type { MergedEvent } from "./types.ts";
+import { timeOf } from "../timeline/merge.ts";
+import type { MergedEvent } from "../timeline/types.ts";
 
 /** An event after this much silence begins a new incident, in milliseconds. */
 const QUIET = 30_000;

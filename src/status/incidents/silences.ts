@@ -2,8 +2,8 @@
  * Dates the failure of a node. A node that loses power logs nothing, so only the silence that the
  * other nodes have observed shows when it stopped.
  */
-import { loggerOf, timeOf } from "./merge.ts";
-import type { MergedEvent } from "./types.ts";
+import { loggerOf, timeOf } from "../timeline/merge.ts";
+import type { MergedEvent } from "../timeline/types.ts";
 
 /** A new agent may log events and send heartbeats this many milliseconds before `agent-started`. */
 const STARTUP = 5000;
