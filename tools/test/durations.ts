@@ -246,6 +246,7 @@ export const SECONDS: Readonly<Record<string, number>> = {
   "tests/status/dashboard/page_test.ts": 24,
   "tests/status/failovers_test.ts": 6,
   "tests/status/forecast_test.ts": 13,
+  "tests/status/group_outages_test.ts": 6,
   "tests/status/monitoring_files_test.ts": 7,
   "tests/status/phases_test.ts": 6,
   "tests/status/port_test.ts": 8,
