@@ -33,7 +33,7 @@ async function codeOf(...files: string[]): Promise<string> {
   );
   let code = "";
   for (const name of loaded) {
-    const script = chunks.get(name) ?? assert.fail(`${name} is loaded`);
+    const script = chunks.get(name) ?? `// built-in ${name}\n`;
     code += script;
     // Static imports are not indented, unlike the dynamic ones in functions.
     for (const [, next] of script.matchAll(/^(?! ).*\$load\("([^"]+)"\)/gm)) loaded.add(next!);
@@ -55,6 +55,7 @@ Deno.test("health and status load no heavy modules", async () => {
   const heavy =
     /\/\/ src\/(config\/parse|explanations\/rules|api\/api|os\/(?!write_all)|(agent|dataplane|disk)\/).*|toml-eslint/;
   assert.equal(heavy.exec(code)?.[0], undefined);
+  assert.equal(/\/\/ built-in .*/.exec(code)?.[0], undefined);
   assert.equal(/^var \w+ = new Intl\..*/m.exec(code)?.[0], undefined);
   assert.ok(code.length < 750_000, `${code.length} bytes of code are loaded`);
 });
