@@ -74,6 +74,37 @@ export const APPLICATIONS: Readonly<Record<string, Service>> = {
     put: `printf 'Subject: item-%s\\r\\n\\r\\nstored\\r\\n' $ITEM | ${CURL} -T - \\
       --mail-from bob@example.org --mail-rcpt alice@example.org smtp://$HOST/witness.example.org`,
     has: "ssh $HOST grep item-$ITEM /var/mail/alice",
+    question: [/\/home may hold data: exim4 can act as any user/, "--local /home"],
+  },
+  // An item is a mail to the user of that name. The third user is created after the group.
+  "opensmtpd": {
+    packages: "opensmtpd",
+    units: "opensmtpd",
+    setUp: append(
+      "/etc/smtpd.conf",
+      ...["listen on 0.0.0.0", 'match from any for domain "example.org" action "local"'],
+    ) + `sed -i '/^listen on localhost/d' /etc/smtpd.conf; systemctl restart opensmtpd
+      useradd -m first; useradd -m second`,
+    put: `printf 'Subject: item-%s\\r\\n\\r\\nstored\\r\\n' $ITEM | ${CURL} -T - \\
+      --mail-from bob@example.org --mail-rcpt $ITEM@example.org smtp://$HOST/witness.example.org`,
+    has: "ssh $HOST grep -r item-$ITEM /home/$ITEM/Maildir",
+    question: [/\/home may hold data: opensmtpd can act as any user/, "--data /home"],
+    later: `useradd -m third
+      timeout 300 sh -c 'until bascule health | grep "user third"; do sleep 2; done'
+      bascule config copy --group app --yes`,
+  },
+  // An item is a mailbox. Cyrus does not use the home of a user.
+  "cyrus": {
+    packages: "cyrus-imapd sasl2-bin libsasl2-modules",
+    units: "cyrus-imapd",
+    setUp: append("/etc/imapd.conf", "servername: mail.example.org") +
+      `useradd -m alice; echo secret | saslpasswd2 -c -p -u mail.example.org app
+      sed -i -E '/^\\s*(pop3|nntp|http)\\s/d' /etc/cyrus.conf
+      systemctl enable cyrus-imapd; systemctl restart cyrus-imapd`,
+    put: `${CURL} -u app:secret imap://$HOST/ -X "CREATE INBOX.$ITEM"`,
+    has: `${CURL} -u app:secret imap://$HOST/ | grep INBOX.$ITEM`,
+    question: [/^[^/]*\/etc\/sasldb2 may hold passwords.* group sasl/, "--copy /etc/sasldb2"],
+    login: `echo 'user = "app:secret"' | curl -fsS -K - imap://localhost/`,
   },
   "proftpd": {
     packages: "proftpd-core",
@@ -83,7 +114,7 @@ export const APPLICATIONS: Readonly<Record<string, Service>> = {
     put: `echo stored | ${CURL} -T - ftp://upload:secret@$HOST/$ITEM`,
     has: `${CURL} ftp://upload:secret@$HOST/$ITEM | grep stored`,
     question: [
-      /\/srv\/upload may hold data: proftpd lets local users log in/,
+      /\/srv\/upload may hold data: proftpd can act as any user/,
       "--data /srv/upload",
     ],
   },

@@ -23,6 +23,10 @@ export interface Service {
   readonly has: string;
   /** What `bascule add` must ask, and the options that answer it. Any other question is a failure. */
   readonly question?: readonly [text: RegExp, answer: string];
+  /** The script for the `health` line that `bascule add` suggests. */
+  readonly login?: string;
+  /** What the administrator does on the first server, once the group is running. */
+  readonly later?: string;
   /** The reason for which `bascule add` must refuse the service. */
   readonly obstacle?: RegExp;
 }

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { sleep } from "../../src/os/process/timers.ts";
 import { becomes } from "../soak/waiting.ts";
 import { GROUP, type Machines, playOnMachines, SIZE_MIB } from "./machines.ts";
-import { CLIENT, ORIGIN, type Service, VIRTUAL } from "./service.ts";
+import { append, CLIENT, ORIGIN, type Service, VIRTUAL } from "./service.ts";
 import { SERVICES } from "./table.ts";
 
 /** What the test gives this program. */
@@ -47,7 +47,8 @@ async function request(machines: Machines, command: string, host: string, item: 
 }
 
 /** Returns false if the service has an obstacle, which the command has named. */
-async function add(machines: Machines, { units, question, obstacle }: Service): Promise<boolean> {
+async function add(machines: Machines, service: Service): Promise<boolean> {
+  const { units, question, obstacle, login } = service;
   const command = `bascule add ${units} --name ${GROUP} --address ${VIRTUAL}/24 ` +
     `--size ${SIZE_MIB}MiB --disk ${machines.disk("node1")} --disk ${machines.disk("node2")}`;
   const reason = obstacle ?? question?.[0];
@@ -59,8 +60,20 @@ async function add(machines: Machines, { units, question, obstacle }: Service): 
     assert.equal(await machines.must("node1", `cat ${FILE}`), before);
   }
   if (obstacle !== undefined) return false;
-  await machines.must("node1", `${command} ${question?.[1] ?? ""}; ${USE_STAND_IN}`);
+  const output = await machines.must("node1", `${command} ${question?.[1] ?? ""}; ${USE_STAND_IN}`);
+  if (login !== undefined) await followAdvice(machines, output, login);
   return true;
+}
+
+/** Gives the service the health command that `add` has suggested. */
+async function followAdvice(machines: Machines, output: string, login: string): Promise<void> {
+  const [line, unit, script] = /^ +\{ .*unit = "(.*)", health = \["(.*)"\] \},$/m.exec(output) ??
+    assert.fail(output);
+  await machines.must(
+    "node1",
+    `${append(script!, "#!/bin/sh", login)}chmod 700 ${script}
+    sed -i -E '/^  [^#]*[":]${unit}"/c ${line}' ${FILE}; grep ${script} ${FILE}`,
+  );
 }
 
 async function play(machines: Machines, service: Service, executable: string): Promise<void> {
@@ -79,6 +92,7 @@ async function play(machines: Machines, service: Service, executable: string): P
   assert.ok(output.includes("Drill: "), `the drill was omitted:\n${output}`);
   await has(VIRTUAL, "first");
   await put(VIRTUAL, "second");
+  await machines.must("node1", service.later ?? ":");
 
   // The agent must flush what the service has not. This is its limit for a file that stays open.
   await sleep(FLUSH_WINDOW_MS);
