@@ -6,6 +6,8 @@
 import { SeededRandom } from "./seeded_random.ts";
 import type { FaultName } from "./fault_kinds.ts";
 import { DEFAULT_OPTIONS, drawOptions, type Options } from "./options.ts";
+import { regularCommits, rottenCopies, sickDisks } from "./disk_themes.ts";
+import { type Sketch, WEB } from "./sketch.ts";
 
 /** Every {@linkcode Theme}. */
 export const THEMES = [
@@ -37,12 +39,6 @@ export const THEMES = [
 /** The subject of a world. */
 export type Theme = typeof THEMES[number];
 
-/** The options that a theme fixes, and the faults of which its worlds have some. */
-interface Sketch extends Partial<Options> {
-  readonly always?: readonly FaultName[];
-  readonly sometimes: readonly FaultName[];
-}
-
 /** A new cluster has this many deadtimes to start before anything goes wrong. */
 export const QUIET_START = 4;
 /** An edit of the file with its restarts takes at most this many deadtimes. */
@@ -69,7 +65,6 @@ const STALLS: readonly FaultName[] = [
   "slowVotes",
   "diskError",
 ];
-const WEB = "web@n1=data,job1,ip1";
 const WEB_AND_APP = [`${WEB};app@n1=job2,ip2`, `${WEB};app@n2=job2,ip2`];
 const TWO_VOLUMES = "web@n1=data,job1,logs,ip1";
 const TWO_GROUPS = [`${WEB};files@n1=logs,ip2`, `${WEB};files@n2=logs,ip2`];
@@ -258,78 +253,6 @@ const SKETCHES: Readonly<Record<Theme, (random: SeededRandom) => Sketch>> = {
     sometimes: [...OUTAGES, "move", "replicationCut", "sessionReset", "maintenance", "standby"],
   }),
 };
-
-/** The faults last long enough for probes of the disks, and for a resync to record a loss. */
-function sickDisks(random: SeededRandom): Sketch {
-  const blocks = random.pick([40, 100, 100, 1100]);
-  const replication: FaultName[] = ["replicationCut", "sessionReset", "slowDisk", "move", "power"];
-  const disks: FaultName[] = ["lostWriteback", "diskUnreadable", "diskHang", "diskLoss", "grow"];
-  return {
-    layout: WEB,
-    seals: true,
-    duration: 50_000,
-    scrubEvery: random.pick([2000, 4000, 12_000]),
-    blocks,
-    hotBlocks: random.pick([3, 12]),
-    depth: 2,
-    writes: random.pick([0.03, 0.15, 0.6]),
-    storeSlots: blocks <= 100 && random.is(0.4) ? 48 : 0,
-    protocol: random.pick(["A", "C", "C", "C"] as const),
-    power: random.pick(["none", "many"] as const),
-    diskTimeout: random.pick([0, 4]),
-    metaDisk: random.pick(["internal", DEFAULT_OPTIONS.metaDisk]),
-    faultInterval: random.pick([500, 1500]),
-    always: random.pick<FaultName[]>([["badSector"], ["rot"], ["badSector", "rot"]]),
-    sometimes: ["kill", "fuse", "shutdown", "isolate", "repair", ...replication, ...disks],
-  };
-}
-
-/** Rot meets the steps that copy data. Writes are rare, so that most of it contradicts a seal. */
-function rottenCopies(random: SeededRandom): Sketch {
-  return {
-    layout: WEB,
-    seals: true,
-    duration: 50_000,
-    scrubEvery: 12_000,
-    blocks: random.pick([16, 40]),
-    hotBlocks: 6,
-    writes: random.pick([0.03, 0.15]),
-    storeSlots: 48,
-    power: random.is(0.3) ? "many" : "none",
-    metaDisk: random.pick(["internal", DEFAULT_OPTIONS.metaDisk]),
-    faultInterval: random.pick([6000, 10_000]),
-    always: ["rottenCopy"],
-    sometimes: ["kill", "shutdown", "move", "rot", "repair"],
-  };
-}
-
-/** A client flushes so regularly that the Primary flushes early. `depth` is its longest burst. */
-function regularCommits(random: SeededRandom): Sketch {
-  const seals = random.is(0.25);
-  const disks: FaultName[] = seals ? ["lostWriteback", "repair"] : ["diskFull", "diskLoss"];
-  return {
-    layout: WEB,
-    commits: random.pick(["1", "1", "2", "2,1,1"]),
-    depth: random.pick([1, 3]),
-    think: 20,
-    blocks: 40,
-    hotBlocks: 12,
-    seals,
-    scrubEvery: 4000,
-    storeSlots: random.is(0.2) ? 48 : 0,
-    protocol: random.is(0.05) ? "A" : "C",
-    power: random.is(0.8) ? "many" : "none",
-    guards: random.is(0.3),
-    diskTimeout: random.pick([0, 4]),
-    faultInterval: random.pick([2000, 5000]),
-    always: seals ? ["badSector", "rot"] : ["sessionReset", "slowDisk"],
-    sometimes: [
-      ...["kill", "fuse", "shutdown", "isolate", "power", "blackout", "move", "restart"] as const,
-      ...["replicationCut", "pauseWorker", "diskError", "diskHang"] as const,
-      ...disks,
-    ],
-  };
-}
 
 /** Heartbeats are frequent and the clients busy, so that a Primary drops its peer long before `deadtime`. */
 function shortStalls(random: SeededRandom): Sketch {
