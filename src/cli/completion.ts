@@ -9,7 +9,7 @@ import { type KnownNames, suggestFrom } from "./base/names.ts";
 import { globalOptions } from "./base/options.ts";
 import { printError, printLine } from "./base/output.ts";
 import { loadCommands } from "./commands.ts";
-import BRIEFS from "./help/briefs.json" with { type: "json" };
+import { BRIEFS } from "./help/briefs.ts";
 import { afterGlobals } from "./help/usage_errors.ts";
 import { VERSION } from "./inspect/version.ts";
 

@@ -6,7 +6,7 @@ import { formatUsage, formatUsageTerm, type Usage } from "@optique/core/usage";
 import type { Command } from "../base/command.ts";
 import { VARIABLES } from "../base/global_options.ts";
 import { globalOptions } from "../base/options.ts";
-import BRIEFS from "./briefs.json" with { type: "json" };
+import { BRIEFS } from "./briefs.ts";
 import { EXAMPLES } from "./examples.ts";
 
 /** An option, an argument or an exit code, with its description. */
