@@ -135,7 +135,8 @@ function commitOften(run: Run, milliseconds: number, latency: number, copying: b
 Deno.test("a mostly idle client does not slow a resync down, even just after a failover", () => {
   // Breaks when only the ratio of latencies counts, or when the limit must first rise from its floor.
   const run = new Run();
-  commitOften(run, 500, 0.3, false);
+  run.pace.recordLatency(100);
+  commitOften(run, 1000, 0.3, false);
   const share = commitOften(run, 10_000, 2, true);
   assert.ok(share > 0.95, `${share} of full speed`);
 });

@@ -128,7 +128,8 @@ Deno.test("a verification resumes after a lost link and a restart of the Primary
 
 Deno.test("blocks that only one replica can read count as differing", () => {
   for (const index of [0, 1]) {
-    const pair = corrupted([]);
+    // At full speed, so many blocks would meet the error that the disk would count as failed.
+    const pair = corrupted([], { resync: { rateMax: 8 << 20 } });
     const [alpha, beta] = pair.world.nodes;
     const { disk } = pair.world.nodes[index]!;
     disk.readError = 5;

@@ -27,6 +27,8 @@ const MAX_PAUSE_WINDOWS = 3;
 const BUSY_FOR = 1000;
 /** Clients hardly wait if their latencies add up to less than this share of a window. */
 const LIGHT_LOAD = 0.25;
+/** Such a load counts as steady after this many windows, each of which has completed a request. */
+const LIGHT_WINDOWS = 3;
 /** The lowest value of the adaptive limit, in bytes per second. */
 const MIN_RATE = 4 * 1024 * 1024;
 /** Its highest value. It rises while nothing is copied, so a short resync runs at full speed. */
@@ -63,11 +65,11 @@ export class ResyncThrottle {
   #copied = false;
   /** The number of measurement windows since the last pause began or ended. */
   #windows = 0;
+  /** The number of windows with a light load since the last one with a heavier load. */
+  #lightWindows = 0;
   /** The time until which clients count as active. */
   #busyUntil = 0;
   #pausing = false;
-  /** Whether the requests that completed last were delayed too much. */
-  #isSlow = false;
   #limit = Infinity;
   #tokens = 0;
   #filledAt: number;
@@ -159,10 +161,7 @@ export class ResyncThrottle {
     this.#rate.endWindow(elapsed);
     // Only completed requests count, because slowing down would not help a request that waits for
     // the resync to end.
-    if (this.#latencies.some(({ isActive }) => isActive)) {
-      this.#busyUntil = now + BUSY_FOR;
-      this.#isSlow = false;
-    }
+    if (this.#latencies.some(({ isActive }) => isActive)) this.#busyUntil = now + BUSY_FOR;
     if (now < this.#busyUntil) this.#adjustLimit(elapsed);
     else this.#limit = Infinity;
     if (this.#limit === Infinity) this.#pausing = false;
@@ -175,28 +174,31 @@ export class ResyncThrottle {
   #adjustLimit(elapsed: number): void {
     if (!this.#copied) this.#latencies.forEach((each) => each.learnBaseline());
     const isLight = this.#transfers.total + this.#flushes.total < LIGHT_LOAD * elapsed;
+    const isActive = this.#latencies.some((each) => each.isActive);
+    if (isActive) this.#lightWindows = isLight ? this.#lightWindows + 1 : 0;
     const measured = isLight ? [] : this.#latencies.filter(({ isMeasured }) => isMeasured);
     const comparable = measured.filter(({ baseline }) => baseline > 0);
     if (this.#limit === Infinity) {
-      // Clients have just become active. The limit needs seconds to rise from the floor, so it starts
-      // there only if copying may have delayed them.
-      this.#limit = this.#copied && !isLight ? this.floor : MAX_RATE;
+      // Clients have just become active, so start from the lowest limit unless they hardly wait.
+      this.#limit = isLight ? MAX_RATE : this.floor;
       this.#pause(false);
     } else if (this.#pausing) {
       // The baseline needs a window without copying, so batches from before the pause must finish
       // first.
       this.#windows++;
       if (!this.#copied || this.#windows >= MAX_PAUSE_WINDOWS) this.#pause(false);
+    } else if (!this.#copied && this.#lightWindows >= LIGHT_WINDOWS) {
+      // The first requests after a failover are slow, and the limit needs seconds to rise from the floor.
+      this.#limit = MAX_RATE;
     } else if (measured.length === 0) {
-      // After a delayed request, a window without any probably means that the next one is waiting.
-      if (!this.#isSlow) this.#limit *= FASTER;
+      // If a busy client has completed nothing, its next request is probably waiting.
+      if (isActive || this.#lightWindows > 0) this.#limit *= FASTER;
     } else if (comparable.length === 0) {
       // Pause to measure the baseline only now, so that a short resync finishes without a pause.
       this.#pause(this.#copied);
     } else {
-      this.#isSlow = comparable.some(({ slowdown }) => slowdown > this.settings.latencyFactor);
-      const limit = this.#isSlow ? SLOWER * this.#usedLimit : FASTER * this.#limit;
-      this.#limit = Math.max(this.floor, limit);
+      const isSlow = comparable.some(({ slowdown }) => slowdown > this.settings.latencyFactor);
+      this.#limit = Math.max(this.floor, isSlow ? SLOWER * this.#usedLimit : FASTER * this.#limit);
       this.#windows++;
       if (this.#windows >= PAUSE_EVERY) this.#pause(this.#copied);
     }
