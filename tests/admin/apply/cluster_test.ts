@@ -123,7 +123,8 @@ long(siteTest)(
   async (admin) => {
     const killAt = (word: string) => admin.killAt(word);
     await admin.init();
-    for (const word of ["empty replica", "write", "start the agent"]) await killAt(word);
+    for (const word of ["empty replica", "write", "witness: enable"]) await killAt(word);
+    await admin.killAt("node2: enable", "witness");
     await admin.apply("applied", "--yes", "witness");
     await admin.edit(WAL);
     await killAt("push");

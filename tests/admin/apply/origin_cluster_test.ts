@@ -99,7 +99,7 @@ long(test)("a copy completes after a kill and a power cut at every step", async 
     await reboot(admin, "node1");
     await admin.sh("node1", "! systemctl is-active app");
   }
-  for (const word of ["node2: enable and start", "push", "verify"]) await admin.killAt(word);
+  for (const word of ["push", "verify"]) await admin.killAt(word);
   await assertNothingLost(admin, "node1");
   await admin.killAt("first resync");
   assert.deepEqual(interruptedBy(await admin.apply("applied")), []);
