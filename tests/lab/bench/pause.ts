@@ -33,8 +33,11 @@ async function loseSecondary(lab: Lab, pingInterval: number): Promise<number[]> 
 /** Prints the pauses with DRBD's default timeouts, and with its shortest interval between PINGs. */
 export async function comparePauses(lab: Lab, rounds: number): Promise<void> {
   for (const interval of PING_INTERVALS) {
-    await lab.a.must(`${DRBDSETUP} net-options 10.89.1.1:7788 10.89.1.2:7788 \
-      --ping-int=${interval} --ping-timeout=${PING_TIMEOUT}`);
+    // With different timeouts, one side gives the handshake up while the other still waits.
+    for (const [index, server] of [lab.a, lab.b].entries()) {
+      await server.must(`${DRBDSETUP} net-options 10.89.1.${1 + index}:7788 \
+        10.89.1.${2 - index}:7788 --ping-int=${interval} --ping-timeout=${PING_TIMEOUT}`);
+    }
     const all: number[][] = [];
     while (all.length < rounds) all.push(await loseSecondary(lab, interval));
     const figures = CONTENDERS.map(({ name }, index) => {
