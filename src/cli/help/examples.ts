@@ -40,7 +40,7 @@ export const EXAMPLES: readonly string[] = [
   "standby node1",
   "unstandby node1",
   "maintenance on",
-  'update --run "apt-get -y upgrade" --reboot',
+  'update --run "apt-get -y -o Dpkg::Options::=--force-confold upgrade"',
   "shutdown --all --dry-run",
   "confine",
   "volume create data",
