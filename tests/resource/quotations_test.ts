@@ -48,3 +48,15 @@ Deno.test("a text that combines a diagnosis with a program's text is not public"
   assert.deepEqual(texts.filter(([, isPublic]) => isPublic), []);
   assert.deepEqual(status, { state: "failed", failure: "hunter2" });
 });
+
+// Breaks when the failed health test of a service that is left running counts as the agent's diagnosis.
+Deno.test("the failure of a resource that keeps running is not public", () => {
+  const runner = new QuotingRunner([resource("app", "process", { monitorInterval: 1000 })]);
+  const finish = (now: number, effects: RunnerEffect[], result: Finished) => {
+    const { operation } = effects.findLast((each) => each.type === "run")!;
+    runner.step(now, { type: "finished", operation, ...result });
+  };
+  finish(0, runner.step(0, { type: "start" }), {});
+  finish(1000, runner.step(1000, { type: "tick" }), { caveat: QUOTED });
+  assert.deepEqual(runner.status(0), { state: "running", ...QUOTED });
+});

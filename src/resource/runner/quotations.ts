@@ -32,8 +32,14 @@ export class QuotingRunner extends Runner {
 
 function marked(event: RunnerEvent): RunnerEvent {
   if (event.type === "died") return { ...event, reason: MARK + event.reason };
-  if (event.type !== "finished" || !event.failure) return event;
-  return event.failure === event.diagnosis ? event : { ...event, failure: MARK + event.failure };
+  if (event.type !== "finished") return event;
+  const { failure, diagnosis, caveat } = event;
+  return {
+    ...event,
+    ...(failure && failure !== diagnosis && { failure: MARK + failure }),
+    // A service that fails its health test may be left running.
+    ...(caveat?.failure && { caveat: { ...caveat, failure: MARK + caveat.failure } }),
+  };
 }
 
 /** The reason of an abort keeps its mark, because it may return as the failure of the operation. */
