@@ -171,7 +171,7 @@ Deno.test("a live migration keeps the replica of a target that stalls", () => {
   const world = running(patient(withGuestBeside()));
   world.event("a", { type: "command", id: 1, command: { ...MOVE, group: "vm1" } });
   const step = () => world.node("a").state!.groups.get("vm1")!.migration.departure?.step;
-  world.until("the migration has begun", () => step() === "offered", DEADTIME);
+  world.until("the migration has begun", () => step() === "sending", DEADTIME);
   world.pause("b", 3 * TOLERANCE);
   world.run(6 * TOLERANCE);
   assertUndisturbed(world);

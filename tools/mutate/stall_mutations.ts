@@ -34,7 +34,7 @@ export const STALL_MUTATIONS: readonly Mutation[] = [
   ...([
     [1904, "a-restart-in-place-counts-as-silence", " || heartbeat.hold !== undefined"],
     [1905, "a-switchover-drops-its-silent-target", " || isLeaving(group)"],
-    [1906, "a-migration-drops-its-silent-target", " || isMigrating(state)"],
+    [1906, "a-migration-drops-its-silent-target", "  if (isMigrating(heartbeat)) return false;\n"],
   ] as const).map(([number, name, before]) => ({
     number,
     name,

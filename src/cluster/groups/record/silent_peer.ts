@@ -6,6 +6,7 @@
  * which the group cannot fail over. The tolerance therefore follows `deadtime`, and does not apply while
  * the silence is expected or a move depends on the replica.
  */
+import type { MigrationHints } from "../../../protocol/migration.ts";
 import { knownCluster, type ReadonlyState, type Timing } from "../../state/cluster_state.ts";
 import { isLeaving, type ReadonlyGroup } from "../../state/group_state.ts";
 import { isUnderWay } from "../../state/migration_state.ts";
@@ -29,9 +30,10 @@ export function hasFallenSilent(
 ): boolean {
   const { now, timing, config } = state;
   if (lastHeard === null || now - lastHeard < silenceTolerance(timing)) return false;
-  if (!needsMajority(config) || isLeaving(group) || isMigrating(state)) return false;
+  if (!needsMajority(config) || isLeaving(group)) return false;
   // The old agent announces a restart in place, and the new one has no confirmed heartbeat at first.
   if (heartbeat === null || heartbeat.hold !== undefined) return false;
+  if (isMigrating(heartbeat)) return false;
   // An isolated or stalled node misses heartbeats too. It has no grant for a heartbeat that it sent
   // after the peer's was due.
   const voters = knownCluster(state)?.voters ?? [];
@@ -40,8 +42,6 @@ export function hasFallenSilent(
 }
 
 /** A live migration saturates the network, and would be cancelled by the loss of a replica. */
-function isMigrating({ groups }: ReadonlyState): boolean {
-  return groups.values().some(({ migration: { departure, arrival } }) =>
-    isUnderWay(departure) || arrival !== null
-  );
+function isMigrating({ departures = {}, arrivals }: MigrationHints): boolean {
+  return arrivals !== undefined || Object.values(departures).some(isUnderWay);
 }
