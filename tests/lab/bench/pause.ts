@@ -38,6 +38,8 @@ export async function comparePauses(lab: Lab, rounds: number): Promise<void> {
       await server.must(`${DRBDSETUP} net-options 10.89.1.${1 + index}:7788 \
         10.89.1.${2 - index}:7788 --ping-int=${interval} --ping-timeout=${PING_TIMEOUT}`);
     }
+    // The new interval applies from the next connection on.
+    await loseSecondary(lab, Math.max(...PING_INTERVALS));
     const all: number[][] = [];
     while (all.length < rounds) all.push(await loseSecondary(lab, interval));
     const figures = CONTENDERS.map(({ name }, index) => {
