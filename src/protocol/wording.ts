@@ -36,6 +36,12 @@ export function noCandidateText(
   return `${problem}: ${all.join("; ")}`;
 }
 
+/** States why a failed group stays on its node. */
+export function retryingText(node: string, failure: GroupFailure): string {
+  return `The group has failed (${failureText(failure)}). All other nodes are banned ` +
+    `or unavailable, so it stays on ${node}, which keeps trying to start it`;
+}
+
 /** Follows {@linkcode noCandidateText} if a node is banned. */
 export function cleanupAdvice(group: string): string {
   return `. Fix the cause, then run "bascule cleanup ${group}" to retry immediately`;

@@ -2,9 +2,14 @@
  * The public form of the texts of a group that quote its failures. These texts are built again from the
  * public failures, so that the agent's words after a quotation are not lost.
  */
-import { retrying } from "../../cluster/ownership/last_resort.ts";
 import type { GroupFailure } from "../../protocol/messages.ts";
-import { banText, cleanupAdvice, failureText, noCandidateText } from "../../protocol/wording.ts";
+import {
+  banText,
+  cleanupAdvice,
+  failureText,
+  noCandidateText,
+  retryingText,
+} from "../../protocol/wording.ts";
 import type { CandidateStatus, DecisionStatus, GroupStatus } from "../types.ts";
 import { ownFacts, ownRuleText, ownWords } from "./public_texts.ts";
 
@@ -63,7 +68,7 @@ function publicDecision(
   const owner = String(known.owner);
   let text = ownRuleText(rule, why.text);
   if (rule === "retrying" && failures.has(owner)) {
-    text = retrying(owner, failures.get(owner)!).why.text;
+    text = retryingText(owner, failures.get(owner)!);
   } else if (["no-candidate", "instance-waits"].includes(rule) && failures.size > 0) {
     text = noCandidateText(group, candidates) + cleanupAdvice(group);
   }
