@@ -184,11 +184,14 @@ test("a write that can be lost is not sent by sendfile, and no holes are mapped 
 // Breaks when copy-before-write and the exports of snapshots, which backups read, skip the check.
 test("the snapshot layer cannot read from a disk that has lost a write", async (scene) => {
   const { fd, plane, disk: { writeback }, done, results } = await openParts(scene);
-  const store = new StoreFile({} as never, plane, {} as never, { fd, writeback });
+  const data = { dataFd: fd, block: false, writeback };
+  const store = new StoreFile({} as never, plane, {} as never, data);
   scene.cleanup.defer(() => store.close());
   store.readData(AT, 4096, 0, done);
   assert.deepEqual(results(), [0]);
+  assert.ok(store.holeEnd(0) > 0);
   scene.loseData();
+  assert.equal(store.holeEnd(0), 0);
   store.readData(AT, 4096, 0, done);
   assert.deepEqual(results(), [ERRNO.EIO]);
 });
