@@ -5,6 +5,7 @@ import {
   diskSize,
   dropPageCache,
   extentAt,
+  findsHolesQuickly,
   holeEnd,
   isCachedRange,
   openDisk,
@@ -80,6 +81,20 @@ Deno.test(
     const ends = [0, 8, 16, 40].map((mib) => holeEnd(fd, mib << 20) / 2 ** 20);
     closeDisk(fd);
     assert.deepEqual(ends, [8, 8, 32, 40]);
+  }),
+);
+
+// Breaks when a backup stalls a volume on ZFS or NFS, or believes the holes of an unknown file system.
+Deno.test(
+  "only known file systems are asked for the holes of a busy file",
+  withDirectory((directory) => {
+    const answers = [directory, "/proc/version"].map((path) => {
+      const fd = openDisk(path, { readOnly: true });
+      const answer = findsHolesQuickly(fd);
+      closeDisk(fd);
+      return answer;
+    });
+    assert.deepEqual([...answers, findsHolesQuickly(-1)], [true, false, false]);
   }),
 );
 
