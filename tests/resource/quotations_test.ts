@@ -51,7 +51,7 @@ Deno.test("a text that combines a diagnosis with a program's text is not public"
 
 // Breaks when the failed health test of a service that is left running counts as the agent's diagnosis.
 Deno.test("the failure of a resource that keeps running is not public", () => {
-  const runner = new QuotingRunner([resource("app", "process", { monitorInterval: 1000 })]);
+  const runner = new QuotingRunner([resource("process", "app", { monitorInterval: 1000 })]);
   const finish = (now: number, effects: RunnerEffect[], result: Finished) => {
     const { operation } = effects.findLast((each) => each.type === "run")!;
     runner.step(now, { type: "finished", operation, ...result });
