@@ -84,6 +84,8 @@ export interface Discovery {
   readonly administrators: readonly Administrator[];
   /** The paths in /etc that the group compares, so that `apply` copies them. */
   readonly copied: readonly string[];
+  /** The settings that the other nodes get without a question. */
+  readonly settings: readonly string[];
   /** The directories in the data and the copied files that may not work on a host with another name. */
   readonly namedAfterHost: readonly string[];
   /** The mount points that prevent the move of a chosen directory. */
@@ -142,6 +144,7 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   return {
     ...{ services: names, directories, sharers, administrators },
     copied: decisions.copy,
+    settings: services.flatMap(({ files }) => files),
     namedAfterHost: [
       ...await namedAfterHost(data, view),
       ...await mentioningHost(decisions.copy, view),

@@ -107,6 +107,11 @@ function conflictsOf(found: Discovery, { local }: Choices, typed: readonly strin
         `${path} cannot stay local, because it is part of ${outer}. Add ${narrow(outer)}`
       )
     ),
+    ...local.filter((path) => isCopied(path, found)).map((path) =>
+      `${path} cannot stay local, because the other nodes get it with the settings. Omit ` +
+      `${shellLine("--local", path)}, and list the path in the group's key compare_except before ` +
+      'you run "bascule apply"'
+    ),
     ...[...found.sharers].map(([path, others]) =>
       `${path} is also used by ${listed(others)}, which would lose its data. Add ` +
       `${listed(others)} to the services. Or add ${narrow(path)}`
@@ -132,6 +137,11 @@ function conflictsOf(found: Discovery, { local }: Choices, typed: readonly strin
       }`
     ),
   ];
+}
+
+function isCopied(path: string, { copied, settings }: Discovery): boolean {
+  return copied.some((outer) => isWithin(path, outer)) ||
+    settings.includes(path) && Deno.statSync(path).isFile;
 }
 
 /** Refuses files of the cluster that would themselves move to the volume. */

@@ -232,6 +232,11 @@ for (const path of ["/etc", "/etc/passwd", "/etc/krb5.keytab", "/var/lib/portal"
   assert.match(await addPortal(2, ...ANSWERS, "--copy", path), /needs its own|is not in \/etc/);
 }
 
+// Breaks when the command accepts that a file stays local, and the other nodes still get it.
+for (const more of [["--local", "/etc/portal.conf"], ["--copy", "/etc/tokens"]]) {
+  assert.match(await addPortal(2, ...ANSWERS, ...more), /cannot stay local.*compare_except/);
+}
+
 // Breaks when the entries of a copied file count only on this host, as those of SASL do by default.
 write("/etc/passwords.db", `ann\0${Deno.hostname()}\0secret`);
 assert.match(await addPortal(2, ...ANSWERS), /is part of \/etc\/passwords.db/);
