@@ -9,6 +9,8 @@ export interface Change {
   readonly name: string;
   /** The receiver may have the later version, so only a person may decide. */
   readonly mayBeNewer: boolean;
+  /** A restriction on the receiver has no date, so only a person may undo it. */
+  readonly widensAccess?: boolean;
 }
 
 /** What the copy of a group would do on one node. */
@@ -48,7 +50,12 @@ export function driftLines(drift: Drift, origin: string): string[] {
   const accounts = hasAdditions(drift)
     ? [describePreparation({ action: "create-accounts", ...drift.additions })]
     : [];
-  return [...accounts, ...drift.changes.map((each) => describeChange(each, origin))];
+  return [
+    ...accounts,
+    ...drift.changes.map((each) =>
+      describeChange(each, origin) + (each.widensAccess ? "; this may give more users access" : "")
+    ),
+  ];
 }
 
 function describeChange({ action, name, mayBeNewer }: Change, origin: string): string {

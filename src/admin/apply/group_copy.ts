@@ -4,6 +4,7 @@ import { CommandError, EXIT } from "../../base/exit.ts";
 import { groupNamedOn, groupsNamed } from "../../config/constraints/instances.ts";
 import { localNode, openConfig } from "../../config/selection.ts";
 import type { Config, NodeConfig } from "../../config/types.ts";
+import type { StatusDocument } from "../../status/types.ts";
 import { addressesOf, boundAddressesOf } from "../own_addresses.ts";
 import { onAll } from "../remote/copy.ts";
 import { receiversAmong, type ServiceCopyOptions } from "../remote/service_copy.ts";
@@ -20,7 +21,11 @@ import type { Request } from "./requests.ts";
 const LEVEL = 3;
 const UNTOUCHED = "Nothing was changed";
 
-type Receiver = NodeConfig & { readonly drift: Drift };
+type Receiver = NodeConfig & {
+  readonly drift: Drift;
+  /** The active node, according to the receiver. The agent of a stale sender may not know it. */
+  readonly owner: string | null | undefined;
+};
 
 /** Changes no node until all of them have been compared, and the administrator has agreed. */
 export async function runCopyGroup(group: string, options: ServiceCopyOptions): Promise<number> {
@@ -37,12 +42,15 @@ export async function runCopyGroup(group: string, options: ServiceCopyOptions): 
   const request = { action: "copy-group", text, blueprint } as const;
   // A session would not outlast a long wait for the answer, so each of the two passes has its own.
   const receivers = await onAll(targets, async (node): Promise<Receiver> => {
-    return { ...node, drift: await askOnce(node, request, config, options) as Drift };
+    const replies = await askOnce(node, [request, { action: "status" }], config, options);
+    const [drift, status] = replies as [Drift, StatusDocument | null];
+    const owner = status?.groups.find(({ name }) => name === blueprint.group)?.owner;
+    return { ...node, drift, owner };
   }, () => UNTOUCHED);
   const changed = review(receivers, self, options);
   await onAll(
     changed,
-    (node) => askOnce(node, { ...request, approved: node.drift }, config, options),
+    (node) => askOnce(node, [{ ...request, approved: node.drift }], config, options),
     () => "Some changes may have been made. Fix the problem, and run the command again",
   );
   if (changed.some(({ drift }) => drift.changes.some(({ action }) => action !== "create"))) {
@@ -85,10 +93,10 @@ async function describeGroup(config: Config, name: string, self: string): Promis
 
 async function askOnce(
   node: NodeConfig,
-  request: Request,
+  requests: readonly Request[],
   { file }: Config,
   options: ServiceCopyOptions,
-): Promise<unknown> {
+): Promise<unknown[]> {
   const { name } = node;
   const login = { name, addresses: addressesOf(node), bound: boundAddressesOf(node) };
   const identity = { ...login, file: resolve(file), paths: {} };
@@ -98,7 +106,10 @@ async function askOnce(
       throw new CommandError("the installed bascule is too old for --group. Upgrade it");
     }
     await connection.ask({ action: "lock" });
-    return await connection.ask(request, (line) => options.terminal.printLine(`${name}: ${line}`));
+    const show = (line: string) => options.terminal.printLine(`${name}: ${line}`);
+    const replies = [];
+    for (const request of requests) replies.push(await connection.ask(request, show));
+    return replies;
   } finally {
     await connection.close();
   }
@@ -121,8 +132,16 @@ function review(
     drift.obstacles.map((each) => `${name}: ${each}`)
   );
   if (obstacles.length > 0) throw new CommandError([...obstacles, UNTOUCHED].join("\n"));
-  const ahead = changed.filter(({ drift }) => drift.changes.some(({ mayBeNewer }) => mayBeNewer))
-    .map(({ name }) => name);
+  const active = changed.map(({ owner }) => owner).find((owner) => owner && owner !== self);
+  if (active) {
+    terminal.printError(
+      `Warning: the group runs on ${active}, so ${self} may be out of date. The copy would then ` +
+        `bring back deleted files and accounts. To copy the group as it runs, run this command on ${active}.`,
+    );
+  }
+  const ahead = changed.filter(({ drift }) =>
+    active || drift.changes.some(({ mayBeNewer, widensAccess }) => mayBeNewer || widensAccess)
+  ).map(({ name }) => name);
   if (ahead.length > 0 && !Deno.stdin.isTerminal()) {
     throw new CommandError(newerRefusal(ahead, self), EXIT.usage);
   }

@@ -13,7 +13,7 @@ import { copiedPaths } from "../../resource/comparison/copied.ts";
 import { isCommonFolder, isLocalFile, matcherOf } from "../../resource/comparison/exclusions.ts";
 import { FileView } from "../../resource/comparison/file_view.ts";
 import { mountsOf } from "../../resource/comparison/subjects.ts";
-import { MAX_BYTES } from "../../resource/host/named_files.ts";
+import { isSystemOrVolumeFile, MAX_BYTES } from "../../resource/host/named_files.ts";
 import { onAll } from "./copy.ts";
 import type { ServiceFile } from "./messages.ts";
 import { requireTrusted } from "./named_files.ts";
@@ -60,8 +60,11 @@ export async function runCopyFiles(options: ServiceCopyOptions): Promise<number>
   const others = config.nodes.filter((node) => node !== self && !node.witness);
   const targets = receiversAmong(others, options.to, "data node");
   const { paths, folders } = await expandFolders(config, options.files, terminal.printError);
-  const files = await packServiceFiles(config, paths, { folders });
-  const parcel = { files, mounts: mountsOf(config), configFile: resolve(config.file) };
+  const files = await packServiceFiles(config, paths, {
+    folders,
+    skipsSystemTargets: folders.length > 0,
+  });
+  const parcel = { files, folders, mounts: mountsOf(config), configFile: resolve(config.file) };
   const type = "stageServiceFilesWithAttributes";
   for (const { path, link } of files) {
     if (link === undefined || !await isDangling(path, parcel.mounts)) continue;
@@ -157,13 +160,15 @@ interface PackOptions {
   readonly listed?: readonly string[];
   /** Directories that are copied even if they are empty. */
   readonly folders?: readonly string[];
+  /** The links in a directory often lead to files of packages, of which each node has its own version. */
+  readonly skipsSystemTargets?: boolean;
 }
 
 /** Reads files for a copy. Each follows its directories, and a link follows its target. */
 export async function packServiceFiles(
   config: Config,
   paths: readonly string[],
-  { refused, listed = copiedPaths(config), folders = [] }: PackOptions = {},
+  { refused, listed = copiedPaths(config), folders = [], skipsSystemTargets }: PackOptions = {},
 ): Promise<ServiceFile[]> {
   const owners = new Map<string, Owners>();
   const view = new FileView(mountsOf(config));
@@ -177,6 +182,7 @@ export async function packServiceFiles(
   const add = async (named: string, isTarget: boolean) => {
     const path = join((await view.resolve(dirname(named))).path, basename(named));
     if (seen.has(path) || isTarget && !view.isMounted(path) && !exists(path)) return;
+    if (isTarget && skipsSystemTargets && isSystemOrVolumeFile(path, config)) return;
     const refusal = view.isMounted(path)
       ? ON_MOUNT
       : whyKept(config, named, listed) ?? whyKept(config, path, listed) ??

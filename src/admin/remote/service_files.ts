@@ -9,7 +9,8 @@ import { basename, dirname, join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { CommandError } from "../../base/exit.ts";
 import { syncFolderOf } from "../../os/disk/durable_file.ts";
-import { reasonOf } from "../../os/disk/file_errors.ts";
+import { reasonOf, statIfExists } from "../../os/disk/file_errors.ts";
+import { shellLine } from "../../base/quote.ts";
 import { runToEnd } from "../../os/process/run_program.ts";
 import { FileView } from "../../resource/comparison/file_view.ts";
 import { findAccount, findGroup } from "../../resource/process/account.ts";
@@ -54,7 +55,10 @@ export class ServiceFiles {
   }
 
   /** Writes temporary files. Returns the paths whose present content is newer. */
-  async stage({ files, mounts, configFile }: ServiceParcel): Promise<string[]> {
+  async stage({ files, mounts, configFile, folders = [] }: ServiceParcel): Promise<string[]> {
+    const exposures = files.filter(({ path }) => folders.includes(path))
+      .flatMap((each) => exposureOf(each) ?? []);
+    if (exposures.length > 0) throw new CommandError(exposures.join("\n"));
     this.#keptIn = join(dirname(configFile), "replaced", new Date().toISOString());
     const newer: string[] = [];
     for (const file of files) {
@@ -143,6 +147,15 @@ export class ServiceFiles {
     write(siblingPath(path, "new"), next);
     return former !== undefined && former.modified > next.modified && !isSame("base64", "link");
   }
+}
+
+/** An existing directory keeps its mode, which may be the only protection of the files that it receives. */
+export function exposureOf({ path, mode, base64, link }: ServiceFile): string | undefined {
+  if ((base64 ?? link) !== undefined || mode & 0o001) return undefined;
+  const own = statIfExists(path);
+  if (!own?.isDirectory || !(own.mode! & 0o001)) return undefined;
+  return `every user can enter ${path}, which is private on the sender. Give it the same owner, ` +
+    `and run "${shellLine("chmod", mode.toString(8), path)}"`;
 }
 
 /** How the local file or link differs from one that was received. It changes nothing. */

@@ -208,15 +208,39 @@ long(siteTest)("the copy of a group makes later files and accounts equal", async
   assert.equal(await admin.sh("node2", state), await admin.sh("node1", state));
   await admin.sh("node2", "grep 2 /etc/bascule/replaced/*/etc/post/later.conf");
 
+  // Breaks when a script on a passive node brings back a deleted file or account.
+  await admin.sh("node1", "rm /etc/post/bob.conf; userdel bob");
+  const backwards = await admin.site.run("node2", `${COPY} --yes`);
+  assert.match(backwards.stderr, /the group runs on node1[^]*could undo later changes on node1/);
+  await admin.sh("node1", "test ! -e /etc/post/bob.conf; ! id bob");
+  await admin.sh("node2", "rm /etc/post/bob.conf");
+
+  // Breaks when a script opens a private file, or puts one into a directory that is open.
+  await admin.sh("node2", "chmod 600 /etc/post/main.conf");
+  const widening = await admin.site.run("node1", `${COPY} --yes`);
+  assert.match(widening.stdout, /main.conf; this may give more users access/);
+  assert.equal(widening.code, 2, widening.stderr);
+  await admin.sh("node2", "chmod 644 /etc/post/main.conf; mkdir /etc/post/keys");
+  await admin.sh("node1", "mkdir -m 700 /etc/post/keys; echo 1 >/etc/post/keys/key");
+  for (const command of [`${COPY} --yes`, "bascule config copy /etc/post/keys"]) {
+    assert.match((await admin.site.run("node1", command)).stderr, /chmod 700 \/etc\/post\/keys/);
+  }
+  await admin.sh("node2", "test ! -e /etc/post/keys/key; chmod 700 /etc/post/keys");
+  await admin.sh("node1", `${COPY} --yes`);
+
+  // Breaks when a link in a directory overwrites the file of a package.
+  const unit = "/usr/lib/systemd/system/post-cleaner.service";
   await admin.sh(
     "node1",
-    "useradd -u 5000 dave; mkdir -p /etc/tls/live; echo 1 >/etc/tls/live/key",
+    `useradd -u 5000 dave; mkdir -p /etc/tls/live; echo 1 >/etc/tls/live/key
+    ln -s ${unit} /etc/tls/unit; echo '# later' >>${unit}`,
   );
   assert.match((await admin.site.run("node1", `${COPY} --yes`)).stderr, /5000 belongs to carol/);
   await admin.sh("node1", "bascule config copy /etc/tls");
   assert.equal(
     await admin.sh("node1", "bascule config copy /etc/tls"),
-    "node2: 1 file needed no change\n",
+    "node2: 2 files needed no change\n",
   );
   assert.equal(await admin.sh("node2", "cat /etc/tls/live/key"), "1\n");
+  assert.doesNotMatch(await admin.sh("node2", "cat /etc/tls/unit"), /later/);
 }, { programs: PROGRAMS });

@@ -2,14 +2,15 @@
 import { isDeepStrictEqual } from "node:util";
 import { CommandError } from "../../../../base/exit.ts";
 import { listed } from "../../../../base/format.ts";
+import { isWithin } from "../../../../os/disk/mount_table.ts";
 import type { ServiceFile } from "../../../remote/messages.ts";
-import { compareWithLocal } from "../../../remote/service_files.ts";
+import { compareWithLocal, exposureOf } from "../../../remote/service_files.ts";
 import { type Change, type Drift, hasAdditions, passwordChanges } from "../../drift.ts";
 import { planAccounts } from "../../plan/accounts.ts";
 import { abridged, exceptionAdvice } from "../../preparation_text.ts";
 import { presentAccounts, rowsOf } from "./account_tables.ts";
 import { createAccounts } from "./account_work.ts";
-import { displacementObstacles, inspectFiles, replaceFiles } from "./file_work.ts";
+import { displacementObstacles, inspectFiles, mayWidenAccess, replaceFiles } from "./file_work.ts";
 import { openDatabase } from "./package_database.ts";
 import { missingPackages, type Site } from "./package_work.ts";
 import { addAccounts } from "./preparation.ts";
@@ -47,6 +48,8 @@ export async function inspectDrift(site: Site): Promise<Drift> {
       ],
       ...accounts.obstacles,
       ...await displacementObstacles({ files, trees: [] }),
+      ...files.filter(({ path }) => differing.some((each) => isWithin(each, path)))
+        .flatMap((each) => exposureOf(each) ?? []),
       ...unfit.map((path) =>
         `${path} is built for ${blueprint.architecture}. List it in the key compare_except`
       ),
@@ -58,12 +61,12 @@ async function changeOf(file: ServiceFile): Promise<Change> {
   const name = file.path;
   const result = await compareWithLocal(file);
   if (result === "missing") return { action: "create", name, mayBeNewer: false };
-  if (result !== "other-content") return { action: "set-access", name, mayBeNewer: false };
-  return {
-    action: "replace",
-    name,
-    mayBeNewer: Number(Deno.lstatSync(name).mtime) > file.modified,
-  };
+  const widensAccess = await mayWidenAccess(file);
+  if (result !== "other-content") {
+    return { action: "set-access", name, mayBeNewer: false, widensAccess };
+  }
+  const mayBeNewer = Number(Deno.lstatSync(name).mtime) > file.modified;
+  return { action: "replace", name, mayBeNewer, widensAccess };
 }
 
 /** Carries out exactly what the administrator has seen. The accounts come first, because they own files. */
