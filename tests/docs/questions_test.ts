@@ -57,7 +57,7 @@ const QUESTIONS: readonly (readonly [question: string, search: string, answer: R
   ["How do I disable a resource?", "target-role", /bascule stop/],
   ["Can I test a failover offline?", "crm_simulate", /bascule simulate/],
   ["Why is the agent busy in top?", "CPU usage", /polls for the next request/],
-  ["How do I replace a dead server?", "host key", /same numeric IDs.*backing disk/],
+  ["How do I replace a dead server?", "host key", /backing disk.*accounts, packages and files/],
   ["How do I set up a backup?", "setting up backups", /store = .*volumes\.data\.backup/],
   ["What do clients see if the passive node dies?", "passive node dies", /Writes pause/],
   ["How do I make a hung service fail over?", "hung service", /restarts = 0/],

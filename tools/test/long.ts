@@ -42,6 +42,8 @@ export const ONLY_LONG: Readonly<Record<string, string>> = {
     "tests/e2e/operation/drill_test.ts interrupts a drill, and tests/cli/drill_run_test.ts closes its terminal.",
   "tests/services/manual_test.ts":
     "It follows some thirty procedures. tests/docs/procedures_test.ts checks that it fits the pages.",
+  "tests/services/readme_test.ts":
+    "It installs Redis. tests/admin/apply/origin_cluster_test.ts applies a group with an origin.",
   "tests/services/replacement_test.ts":
     "It installs Debian's services. tests/admin/apply/replacement_plan_test.ts has the rules.",
   "tests/services/packaged_test.ts":
