@@ -138,6 +138,8 @@ Deno.test("a restarted node gets its list back, until another node has served fo
   node.hear("a", 1, 1);
   const rebooted = new ListSession([]);
   const session = node.tracker.lists.sessionWith({ node: "a", incarnation: 2 });
+  // The list is inherited in the background, which rests for a moment if the machine is busy.
+  await sleep(10);
   for (let n = 0; n < 200; n++) await node.tracker.tick();
   for (const fragment of session.next(0)) rebooted.receive(fragment);
   assert.deepEqual([...rebooted.copy], [key(1)]);
