@@ -1,6 +1,11 @@
 /** What the nodes record by running a group, and how the forecast, the status and the dashboard show it. */
 import assert from "node:assert/strict";
-import { canConfirm, hasServed, missingEvidence } from "../../src/admin/drill/confirmation.ts";
+import {
+  canConfirm,
+  hasServed,
+  isWarmingUp,
+  missingEvidence,
+} from "../../src/admin/drill/confirmation.ts";
 import { sightOf } from "../../src/admin/switchover.ts";
 import { statusLines } from "../../src/cli/inspect/status_table.ts";
 import { evidenceDigest, ServiceRecords } from "../../src/status/evidence/records.ts";
@@ -270,6 +275,21 @@ Deno.test("a health command counts as served once it has passed on the node", ()
   };
   assert.equal(afterVisit(true), "OK yes");
   assert.equal(afterVisit(false), "OK only started");
+});
+
+// Breaks when a drill gives a service less time for its first answer than its own node does.
+Deno.test("a service is warming up only while its node reports that it is starting", () => {
+  const isWarming = (cluster: Cluster, code: string, node = "node2") => {
+    const document = cluster.document();
+    const findings = [{ code, name: "web", detail: "" }];
+    const nodes = document.nodes.map((each) => each.name === node ? { ...each, findings } : each);
+    return isWarmingUp({ ...document, nodes }, document.groups[0]!);
+  };
+  const cluster = withOpenPort(', health = ["login"]');
+  assert.ok(isWarming(cluster, "group-in-transition"));
+  assert.ok(!isWarming(cluster, "group-in-transition", "node1"));
+  assert.ok(!isWarming(cluster, "group-interrupted"));
+  assert.ok(!isWarming(withOpenPort(""), "group-in-transition"));
 });
 
 Deno.test("the status lists past outages only beside a problem", () => {

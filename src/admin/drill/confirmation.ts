@@ -1,7 +1,8 @@
 /** Reads from the status of a group whether it serves from a node to which it has been moved. */
 import { failureText } from "../../protocol/wording.ts";
 import { mismatchProblem } from "../../status/health/evidence_problems.ts";
-import type { GroupStatus } from "../../status/types.ts";
+import { Survey } from "../../status/health/survey.ts";
+import type { GroupStatus, StatusDocument } from "../../status/types.ts";
 import { sanitizeLogLine } from "../../base/log_line.ts";
 
 /** Whether the group has served from the node in its present epoch. */
@@ -19,6 +20,17 @@ export function missingEvidence(group: GroupStatus, node: string): string | null
   const { healthPassed } = group.evidence!.find((each) => each.node === node)!;
   if (healthPassed !== false) return null;
   return `its health test has not passed. For the reason, run "bascule health" on ${node}`;
+}
+
+/**
+ * Whether only the health test is missing, and the active node still regards the service as starting.
+ * That node fails the service at its start timeout, or once it has stopped working.
+ */
+export function isWarmingUp(document: StatusDocument, group: GroupStatus): boolean {
+  const { owner, evidence = [] } = group;
+  const isAwaited = evidence.some((each) => each.node === owner && each.healthPassed === false);
+  if (!isAwaited || !hasServed(group, owner)) return false;
+  return new Survey(document).interruption(group)?.code === "group-in-transition";
 }
 
 /** Whether the answer of the active node, with which the others will be compared, is about to be recorded. */

@@ -21,13 +21,21 @@ import {
 } from "../../status/health/drill_checks.ts";
 import { LaterCommands, type Subjects } from "../later_commands.ts";
 import { awaitSwitchover, subjectsOf } from "../resumed_switchover.ts";
-import { awaitsReference, canConfirm, failureOn, missingEvidence } from "./confirmation.ts";
+import {
+  awaitsReference,
+  canConfirm,
+  failureOn,
+  isWarmingUp,
+  missingEvidence,
+} from "./confirmation.ts";
 import { awaitOutage, certainDowntime } from "./phases.ts";
 import { AgentWatch, ClientWatch, type Probe } from "./watch.ts";
 import { cutsOffClients, WaitingClient } from "./waiting_client.ts";
 
 /** How long the group may take to become healthy after the move command has returned. */
 const SETTLE_TIMEOUT_MS = 120_000;
+/** How long the result of a service that has needed more time may take to arrive. */
+const RESULT_TIMEOUT_MS = 10_000;
 /** How long to wait for an unreachable agent, which may be restarted automatically. */
 const AGENT_RESTART_TIMEOUT_MS = 15_000;
 /** How long the report of a failed move is held back, so that it can include the phases. */
@@ -291,6 +299,7 @@ export class Drill {
    */
   async #settle(node: string, awaitsEvidence = false): Promise<string | null> {
     let isMarked = false;
+    let limitMs = SETTLE_TIMEOUT_MS;
     return await waitFor(POLL_INTERVAL_MS, async (waitedMs) => {
       const takeover = await this.#takeover();
       if (takeover !== null) return takeover;
@@ -307,6 +316,9 @@ export class Drill {
         }
         const missing = awaitsEvidence && group && missingEvidence(group, node);
         if (missing) left.push(missing);
+        if (missing && !this.#interrupted && isWarmingUp(document, group)) {
+          limitMs = Math.max(limitMs, waitedMs + RESULT_TIMEOUT_MS);
+        }
         if (isMarked && movedTo !== node && owner !== null && owner !== node) {
           return `${this.#name} moved to ${owner} unexpectedly. Run "bascule explain ${this.#name}"`;
         }
@@ -319,8 +331,8 @@ export class Drill {
       }
       // An interrupt does not end this wait, because the group may have to return.
       if (left.length === 0) return null;
-      if (waitedMs > SETTLE_TIMEOUT_MS) {
-        const waited = `${SETTLE_TIMEOUT_MS / 1000} s after the move`;
+      if (waitedMs > limitMs) {
+        const waited = `${Math.round(limitMs / 1000)} s after the move`;
         return this.#giveUp(
           `${this.#name} is still not healthy on ${node} ${waited}: ${left.join("; ")}`,
         );

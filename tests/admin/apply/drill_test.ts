@@ -157,6 +157,46 @@ END`,
   );
 }, PROGRAMS);
 
+// Breaks when a drill gives up after two minutes, although the start timeout of a unit is longer.
+long(siteTest)("a drill waits for a service that works long before it answers", async (admin) => {
+  await install(admin, []);
+  await admin.sh(
+    "node1",
+    `cat >>${FILE} <<'END'
+[groups.slow]
+prefer = ["node1"]
+resources = [{ kind = "systemd", unit = "slow", health = ["test", "-e", "/run/ready"] }]
+END`,
+  );
+  for (const host of ["node1", "node2"]) {
+    await admin.sh(
+      host,
+      `cat >/etc/slow.py <<'END'
+import os, time
+end = time.time() + 135
+while os.uname().nodename == "node2" and time.time() < end:
+    busy = time.process_time() + 0.05
+    while time.process_time() < busy: pass
+    time.sleep(0.5)
+open("/run/ready", "w").close()
+time.sleep(3600)
+END
+      printf '[Service]\\nExecStart=python3 -SE /etc/slow.py\\n' >/etc/systemd/system/slow.service
+      systemctl daemon-reload`,
+    );
+  }
+  await admin.apply("applied", "--yes --no-drill");
+  await admin.awaitHealth("node1", "^OK");
+  await admin.sh("node1", "(bascule drill slow --yes; echo exit $?) >/run/log 2>&1 &");
+  const log = () => admin.sh("node1", "cat /run/log");
+  await until("the drill has ended", async () => /^exit /m.test(await log()), {
+    timeout: 240_000,
+    interval: 2000,
+  });
+  assert.match(await log(), /^The drill succeeded/m);
+  assert.match(await admin.sh("node1", "bascule status"), /^slow +node1 +running +yes$/m);
+}, PROGRAMS);
+
 /** Each difference, and what the failed run must report about it. */
 const DIFFERENCES: readonly (Service & { readonly error: RegExp })[] = [{
   name: "closed-directory",
