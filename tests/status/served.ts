@@ -3,7 +3,16 @@ import assert from "node:assert/strict";
 
 /** The configuration has it under harmless names, and the failing services print it. */
 export const MARKER = "k7-tangerine";
-const PATHS = ["", "page.json", "history.json", "v1/status", "metrics", "health", "health/volumes"];
+const PATHS = [
+  "",
+  "timeline",
+  "page.json",
+  "history.json",
+  "v1/status",
+  "metrics",
+  "health",
+  "health/volumes",
+];
 
 /** The command that prints the responses for all paths, including their status lines. */
 export function readingCommand(address: string, port: number, groups: readonly string[]): string[] {
