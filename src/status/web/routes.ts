@@ -53,7 +53,7 @@ export function answerTo(path: string, dashboard: Dashboard): Reply {
   );
 }
 
-/** Returns the response while the agent does not answer. The dashboard keeps trying by itself. */
+/** Returns the response while the agent does not answer. The dashboard retries automatically. */
 export function answerWithoutAgent(path: string): Reply {
   if (path === "/") return { ...html(pageHtml(null)), status: 503 };
   return plain(503, "the agent is running but is not responding");
