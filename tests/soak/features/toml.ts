@@ -1,4 +1,5 @@
 /** Builds and edits the parts of the configuration that several features have. */
+import { statSync } from "node:fs";
 import { Visitor } from "../clients.ts";
 import type { Machine } from "../machine.ts";
 import type { Site } from "../site.ts";
@@ -117,6 +118,12 @@ export function increase(site: Site, key: string, step: number): void {
 export function write(machine: Machine, text: string): void {
   const etc = `${machine.directory}/etc`;
   Deno.writeTextFileSync(`${etc}/edited`, text + pathsOf(machine));
+  // An editor keeps the access. Otherwise a plan would narrow it, unless the agent had been faster.
+  const former = statSync(`${etc}/bascule.toml`, { throwIfNoEntry: false });
+  if (former !== undefined) {
+    Deno.chownSync(`${etc}/edited`, former.uid, former.gid);
+    Deno.chmodSync(`${etc}/edited`, former.mode & 0o777);
+  }
   Deno.renameSync(`${etc}/edited`, `${etc}/bascule.toml`);
 }
 
