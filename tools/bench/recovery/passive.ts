@@ -52,6 +52,6 @@ export async function* measurePassiveFaults(
       await cluster.waitInSync(alpha);
     }
     yield `the passive node ${name}: median pause ${median(pauses)} ms (${pauses.join(", ")}), ` +
-      `out of sync in ${drops() - before} of ${rounds} rounds`;
+      `dropped ${drops() - before} times in ${rounds} rounds`;
   }
 }
