@@ -4,6 +4,7 @@ import type { Config } from "../../src/config/types.ts";
 import { restartInPlace } from "../../src/sim/machine/restart.ts";
 import { DEADTIME, KEEPALIVE, makeConfig, type Shape } from "./configs.ts";
 import { MOVE, vmConfig } from "./migrating.ts";
+import { edited } from "./operator.ts";
 import { World } from "./world.ts";
 
 function running(config: Config = makeConfig(), seed = 1): World {
@@ -158,6 +159,21 @@ Deno.test("a switchover waits for its target for longer than the tolerance", () 
   };
   world.until("b serves", () => world.owner() === "b", 6 * TOLERANCE);
   assert.ok(!rulesOf(world).includes("shrink"), world.recentEvents());
+});
+
+// Breaks when the writes of a service that stops slowly cost the switchover its target.
+Deno.test("a slow stop keeps the replica of a target that stalls", () => {
+  const config = edited(makeConfig(), "hash", ({ resources }) => ({
+    resources: resources.map((each) => ({ ...each, stopTimeout: 20 * TOLERANCE })),
+  }));
+  const world = running(patient(config));
+  world.node("a").ailment.hangs = 1;
+  world.event("a", { type: "command", id: 1, command: MOVE });
+  const isStopping = () => world.node("a").state!.groups.get("web")!.phase === "stopping";
+  world.until("the group is stopping", isStopping, DEADTIME);
+  world.pause("b", 3 * TOLERANCE);
+  assert.ok(longestWait(world, 6 * TOLERANCE) > TOLERANCE);
+  assertUndisturbed(world);
 });
 
 /** The group `web` with its volume, and the guest `vm1`. */
