@@ -110,6 +110,12 @@ Deno.test("explain describes a healthy group in a few lines without internal ter
   ]);
 });
 
+Deno.test("explain keeps the cause of a failover after which the requests still fail", () => {
+  const requests = { ...FAILOVER, at: FAILOVER.end!, end: 9000, cause: "the requests failed" };
+  const lines = explainGroup(HEALTHY, SETTLED, { events: [], outages: [FAILOVER, requests] });
+  assert.match(lines.join(), /stopped responding.*the requests failed/);
+});
+
 // Breaks when the short text hides a reason for which the group could not fail over.
 Deno.test("explain adds the reasons and the events if anything is wrong with a group", () => {
   const cases: [string[], RegExp][] = [

@@ -87,6 +87,49 @@ Deno.test("the replacement of a resource is an outage, and its removal is not", 
   assert.deepEqual(found.map((entry) => /^planned .* for (\S+)/.exec(entry)?.[1]), ["2.0", "5.0"]);
 });
 
+// Breaks when the time between two pushes is shown as an outage.
+Deno.test("a push does not continue the removal of a resource by an earlier push", () => {
+  const push = (second: number) => `${second} node1 info config node1 before=a`;
+  const stop = (second: number, id: string) =>
+    `${second} node1 info resource-stop web resource=${id}`;
+  const start = (second: number, id: string) => stop(second, id).replace("-stop", "-start");
+  const spans = (...lines: string[]) => after(...lines).join().match(/(?<=down for )[^|]*/g) ?? [];
+  const removal = [push(100), stop(100, "ip:a")];
+  assert.deepEqual(spans(...removal, push(900), start(901, "ip:a")), []);
+  assert.deepEqual(spans(...removal, push(900), stop(900, "ip:b"), start(902, "ip:b")), ["2.0 s "]);
+  // The resources that follow a removed volume stop before the push takes effect.
+  const trim = [stop(100, "ip:a"), stop(101, "volume:old"), push(102), start(103, "ip:a")];
+  assert.deepEqual(spans(...trim, push(900), start(901, "ip:b")), ["3.0 s "]);
+});
+
+Deno.test("a resource that does not start with its new settings is down from its stop", () => {
+  const [entry] = after(
+    "100 node1 info resource-stop web resource=process:app",
+    "130 node1 warning restart web resource=process:app",
+    "140 node1 info resource-start web resource=process:app",
+  );
+  assert.match(
+    entry!,
+    /^resolved \| Group web was down for 40\.0 s .* process:app failed on node1/,
+  );
+});
+
+// Breaks when a node that has no battery for its clock shows a failover to itself after a power cut.
+Deno.test("the old events of a node that boots with a late clock are no move", () => {
+  const found = entries([
+    "1 node2 info owned web owner=node1",
+    "103 node2 warning peer-dead node1 silentForMs=3000",
+    "104 node2 info running web epoch=2",
+    "104 node2 warning failover web from=node1 to=node2 epoch=2 downMs=4000",
+    "500 node1 info start web epoch=1",
+    "501 node1 info running web epoch=1",
+    "510 node1 info agent-started",
+    "700 node2 info stop web",
+    "701 node1 info running web epoch=3",
+  ]);
+  assert.deepEqual(found.join().match(/down for \S+/g), ["down for 4.0", "down for 1.0"]);
+});
+
 Deno.test("an agent that adopts its resources has caused no outage, unless they were frozen", () => {
   const start = ["100 node1 info agent-started", "100 node2 info peer-restarted node1"];
   const end = ["101 node1 info adopted web", "101 node1 info running web epoch=2"];
@@ -175,6 +218,29 @@ Deno.test("failed requests belong to the outage that they overlap, or are an out
   assert.equal(found.length, 3);
   assert.match(found[1]!, /down for 7\.0 s .* the requests to its endpoint failed/);
   assert.match(found[2]!, /down for 3\.0 s .* Requests to its endpoint failed for 5\.0 s/);
+});
+
+// Breaks when a long outage is filed under a restart of one second, which is planned and over.
+Deno.test("a restart hides neither the hang that it ends, nor the failed requests after it", () => {
+  const titles = (ongoing: boolean, ...lines: string[]) => {
+    const failed = { at: new Date(100_000).toISOString(), downMs: 50_000 };
+    const outages = [ongoing ? { ...failed, ongoing } : failed];
+    const groups = [{ ...HEALTHY.groups[0]!, endpoint: { ...ENDPOINT, outages } }];
+    return entries(lines, { ...HEALTHY, groups }).join().match(/\w+ \| Group[^|]*(?= \|)/g);
+  };
+  const restart = (second: number) => [
+    RUNNING,
+    `${second} node1 info stop web`,
+    `${second + 1} node1 info running web epoch=2`,
+  ];
+  const planned = "planned | Group web was down for 1.0 s";
+  const hang = (span: string) => `resolved | Group web was down for ${span}`;
+  assert.deepEqual(titles(false, ...restart(148)), [hang("48.0 s"), planned]);
+  assert.match(titles(true, ...restart(100))!.join(), /^planned.*,ongoing \| Group web has been/);
+  assert.deepEqual(titles(false, "900 node2 info running web epoch=7"), [
+    hang("50.0 s"),
+    hang("an unknown time"),
+  ]);
 });
 
 Deno.test("an outage whose events are incomplete says so", () => {

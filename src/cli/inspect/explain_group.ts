@@ -56,7 +56,7 @@ export function explainGroup(
   if (verbose) lines.push(...serviceLines(document, group, profile));
   if (move !== null) lines.push(`  last move  ${pathText(move)} at ${move.at}: ${totalText(move)}`);
   if (verbose && move !== null) lines.push(...phaseLines(move).map((line) => `    ${line}`));
-  lines.push(...outageLines(document.node, verbose ? outages : outages.slice(-1)));
+  lines.push(...outageLines(document.node, verbose ? outages : lastOutages(outages)));
   const shown = newest(events, last ?? (isBrief ? 0 : USUAL_EVENTS));
   return [...lines, ...eventLines(document.node, shown, verbose)];
 }
@@ -190,6 +190,12 @@ function serviceLines(
 ): string[] {
   const compared = comparison.filter(({ group }) => group === writtenName(name));
   return [...(profile ? profileLines(profile) : []), ...compared.flatMap(comparedLines)];
+}
+
+/** The last outage. Failed requests that continue a failover must not hide its cause. */
+function lastOutages(outages: readonly GroupOutage[]): GroupOutage[] {
+  const last = outages.at(-1);
+  return outages.filter((each) => each === last || each.end === last!.at);
 }
 
 function outageLines(node: string, outages: readonly GroupOutage[]): string[] {

@@ -16,6 +16,8 @@ import type { MergedEvent, MergedLog } from "../timeline/types.ts";
 
 /** Requests notice the start and the end of an outage up to this many milliseconds late. */
 const REQUEST_DELAY = 2000;
+/** Requests that fail for this many milliseconds before or after an outage are an outage themselves. */
+const OWN_OUTAGE = 5000;
 
 /** A period in which a group did not serve its clients, or in which that is unknown. */
 export interface GroupOutage extends Gap {
@@ -76,12 +78,11 @@ function isMove({ rule }: MergedEvent): boolean {
 
 function traced(events: readonly MergedEvent[], silences: Silences): GroupTrace {
   const trace = new GroupTrace(silences);
-  const starts = new Set(
-    events.filter(({ rule }) => rule === "running").map((it) => `${it.node} ${it.known.epoch}`),
-  );
+  const starts = new Set<string>();
   for (const event of events) {
     const { to, epoch, downMs } = event.known;
     trace.follow(event);
+    if (event.rule === "running") starts.add(`${event.node} ${epoch}`);
     // If the events of the new active node are missing, those of a node that watched the move remain.
     if (!isMove(event) || downMs === undefined || starts.has(`${to} ${epoch}`)) continue;
     starts.add(`${to} ${epoch}`);
@@ -178,7 +179,10 @@ function endpointOutages(
   return found;
 }
 
-/** Failed requests belong to the outage that they overlap, and are otherwise an outage themselves. */
+/**
+ * Failed requests belong to the outage that they overlap, and are otherwise an outage themselves. A
+ * short restart must hide neither the hang that it ends, nor a service that does not answer after it.
+ */
 function withEndpoint(
   group: string,
   known: readonly GroupOutage[],
@@ -186,26 +190,34 @@ function withEndpoint(
 ): GroupOutage[] {
   const outages = [...known];
   for (const { at, downMs, ongoing } of failures) {
-    const overlaps = known.map((it) =>
-      Math.min(it.end ?? Infinity, at + downMs) - Math.max(it.after ?? it.at, at)
-    );
-    const longest = Math.max(...overlaps);
-    if (longest > -REQUEST_DELAY) {
-      const index = overlaps.indexOf(longest);
+    const end = at + downMs;
+    const overlapOf = (it: GroupOutage) => Math.min(untilOf(it), end) - Math.max(it.at, at);
+    const near = known.filter((it) => overlapOf(it) > -REQUEST_DELAY);
+    const [closest] = near.toSorted((one, other) => overlapOf(other) - overlapOf(one));
+    if (closest !== undefined) {
+      const index = known.indexOf(closest);
       const endpointDownMs = (outages[index]!.endpointDownMs ?? 0) + downMs;
       outages[index] = { ...outages[index]!, endpointDownMs };
-      continue;
     }
-    outages.push({
-      group,
-      at,
-      end: ongoing ? null : at + downMs,
-      state: ongoing ? "ongoing" : "over",
-      from: null,
-      to: null,
-      cause: "the requests to its endpoint failed",
-      planned: false,
-    });
+    let from = at;
+    for (const each of near) {
+      const until = each.after ?? each.at;
+      if (until - from >= OWN_OUTAGE) outages.push(requestOutage(group, from, until));
+      from = Math.max(from, untilOf(each));
+    }
+    if (near.length > 0 && end - from < OWN_OUTAGE) continue;
+    outages.push(requestOutage(group, from, ongoing ? null : end));
   }
   return outages;
+}
+
+function requestOutage(group: string, at: number, end: number | null): GroupOutage {
+  const state = end === null ? "ongoing" : "over";
+  const cause = "the requests to its endpoint failed";
+  return { group, at, end, state, from: null, to: null, cause, planned: false };
+}
+
+/** The last time at which an outage is known to last. It is infinite while the outage may continue. */
+function untilOf({ at, end, state }: GroupOutage): number {
+  return end ?? (state === "over" ? at : Infinity);
 }

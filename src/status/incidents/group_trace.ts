@@ -36,6 +36,8 @@ interface Draft extends Onset {
   mayBeAdopted?: boolean;
   /** When the last resource was started, if resources are being replaced in place. */
   replacedAt?: number | null;
+  /** The push that removes a volume takes effect only after the resources have stopped. */
+  awaitsPush?: boolean;
 }
 
 type Reason = readonly [clause: (node: string) => string, planned: boolean];
@@ -53,6 +55,7 @@ const STOP_REASONS: Partial<Record<Rule, Reason>> = {
 /** The events of a node that concern every group that it runs. */
 export const NODE_RULES: readonly string[] = [
   "agent-started",
+  "config",
   "shutdown",
   "own-pause",
 ] satisfies Rule[];
@@ -64,6 +67,8 @@ export class GroupTrace {
   /** The node that served last. Null until an event shows it. */
   #server: string | null = null;
   #servedSince = 0;
+  /** For each node that has served, the epoch in which another node succeeded it. */
+  readonly #succeededIn = new Map<string, number>();
   #isNew = false;
   #open: Draft | null = null;
   #stopReason: Reason | undefined;
@@ -88,7 +93,7 @@ export class GroupTrace {
     if (typeof owner === "string" && owner !== "released") this.#server ??= owner;
     if (rule === "first-take") this.#isNew = true;
     if (rule === "running") return this.started(node, at, Number(epoch));
-    if (rule === "start" && this.#server !== null && node !== this.#server) return this.lose(at);
+    if (rule === "start" && this.#isSuccessor(node, Number(epoch))) return this.lose(at);
     if (rule === "failed" && this.#open?.planned) {
       this.#begin({ at }, "stopped", null);
       this.#open.cause += `, and it then failed on ${node}`;
@@ -103,7 +108,13 @@ export class GroupTrace {
   /** Notes that all resources are running on a node. */
   started(node: string, at: number, epoch: number): void {
     this.#settleReplacement();
-    if (this.#server !== null && node !== this.#server) this.lose(at);
+    if (this.#isOutdated(node, epoch)) return;
+    // The epochs begin again if the state of the group is lost.
+    for (const [each, its] of this.#succeededIn) if (its > epoch) this.#succeededIn.delete(each);
+    if (this.#isSuccessor(node, epoch)) {
+      this.#succeededIn.set(this.#server!, epoch);
+      this.lose(at);
+    }
     const isFirst = this.#isNew || epoch <= 1;
     if (this.#server === null && !isFirst) this.#begin({ at, after: 0 }, "stopped", null);
     this.#end(at, node, epoch);
@@ -126,6 +137,16 @@ export class GroupTrace {
     return { ...this.#gap(null, null), mayBeAdopted: this.#open.mayBeAdopted ?? false };
   }
 
+  #isSuccessor(node: string, epoch: number): boolean {
+    return this.#server !== null && node !== this.#server && !this.#isOutdated(node, epoch);
+  }
+
+  /** If a node boots with a clock that is behind, its old events appear after those of its successor. */
+  #isOutdated(node: string, epoch: number): boolean {
+    const isServing = this.#open === null || this.#open.replacedAt !== undefined;
+    return isServing && epoch < (this.#succeededIn.get(node) ?? 0);
+  }
+
   #followServer({ rule, known }: MergedEvent, node: string, at: number): void {
     const resource = `resource ${known.resource}` as const;
     this.#stopReason = STOP_REASONS[rule as Rule] ?? this.#stopReason;
@@ -141,9 +162,12 @@ export class GroupTrace {
       case "restarts-used-up": {
         const obstacle = known.resource === undefined ? "stopped" : resource;
         const mode = rule === "failed-held" ? " in maintenance mode" : "";
-        this.#settleReplacement();
-        return this.#begin({ at }, obstacle, `${known.resource ?? "it"} failed on ${node}${mode}`);
+        return this.#failed(obstacle, at, `${known.resource ?? "it"} failed on ${node}${mode}`);
       }
+      case "config":
+        // Other events with this rule report a detail of the same push.
+        if (known.before !== undefined) this.#pushed();
+        return;
       case "start-failed":
         if (this.#open !== null) delete this.#open.replacedAt;
         return;
@@ -174,6 +198,21 @@ export class GroupTrace {
     }
   }
 
+  #failed(obstacle: Obstacle, at: number, cause: string): void {
+    const open = this.#open;
+    // A resource that does not start with its new settings has been down since it was stopped.
+    const isReplaced = open?.replacedAt !== undefined && open.obstacles.has(obstacle);
+    if (isReplaced) this.#open = null;
+    this.#settleReplacement();
+    this.#begin({ at: isReplaced ? open.at : at }, obstacle, cause);
+  }
+
+  /** What a push starts or stops does not continue the replacement that an earlier push began. */
+  #pushed(): void {
+    if (this.#open?.awaitsPush) this.#open.awaitsPush = false;
+    else this.#settleReplacement();
+  }
+
   #suspended(node: string, at: number): void {
     this.#settleReplacement();
     const { leaseEnd = NaN, end = 0 } = this.#pause ?? {};
@@ -199,6 +238,7 @@ export class GroupTrace {
     const wasServing = this.#open === null;
     this.#begin({ at }, resource, `resources were restarted or replaced on ${node}`, true);
     if (wasServing) this.#open!.replacedAt = null;
+    if (resource.startsWith("resource volume:")) this.#open!.awaitsPush = true;
   }
 
   /** A resource that a push has removed never starts again, and its stop alone is no outage. */

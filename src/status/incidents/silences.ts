@@ -16,11 +16,12 @@ export interface Onset {
 
 /** Answers when a node was last known to be running. */
 export class Silences {
-  readonly #events: readonly MergedEvent[];
+  /** Each loss reads all events, so their times are parsed only once. */
+  readonly #events: readonly { readonly event: MergedEvent; readonly at: number }[];
   readonly #found = new Map<string, Onset>();
 
   constructor(events: readonly MergedEvent[]) {
-    this.#events = events;
+    this.#events = events.map((event) => ({ event, at: timeOf(event) }));
   }
 
   /** When a node stopped that was still running at `since`, and whose loss was certain at `by`. */
@@ -37,9 +38,8 @@ export class Silences {
     const heardAt = new Map<string, number>();
     let loggedAt = 0;
     let isQuickRestart = false;
-    for (const event of this.#events) {
+    for (const { event, at } of this.#events) {
       const { rule, known: { silentForMs } } = event;
-      const at = timeOf(event);
       if (at > by + STARTUP) break;
       const isEarly = at < by - STARTUP;
       if (loggerOf(event) === node) {
