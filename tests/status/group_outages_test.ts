@@ -1,6 +1,8 @@
 /** Compares the account that each node of a simulated cluster gives with what has happened. */
 import assert from "node:assert/strict";
+import { currentFindings } from "../../src/agent/health/current_findings.ts";
 import type { ClusterState } from "../../src/cluster/cluster.ts";
+import type { Finding } from "../../src/protocol/config_hints.ts";
 import type { LogEvent } from "../../src/protocol/messages.ts";
 import { SUPPORTED_PROTOCOLS } from "../../src/protocol/versions.ts";
 import { FailoverObserver } from "../../src/status/failovers/observer.ts";
@@ -77,6 +79,19 @@ class Logged extends World {
     const incidents = incidentsOf(document, log.events, outages);
     const conditions = incidents.flatMap((it) => it.conditions).map(({ text }) => text);
     return { document, outages, incidents, conditions };
+  }
+
+  /** The problems that `b` reports, if the last heartbeat of the witness had these findings. */
+  problemsWith(findings: readonly Finding[]): string {
+    const state = this.node("b").state!;
+    const witness = state.membership.peers.get("w")!;
+    witness.heartbeat = { ...witness.heartbeat!, findings };
+    const { document } = this.account("b");
+    const nodes = document.nodes.map((node) =>
+      node.name === "w" ? { ...node, findings: currentFindings(state, "w") } : node
+    );
+    return healthOf({ ...document, nodes }).problems.map((it) => it.summary + it.consequence)
+      .join();
   }
 
   /** Lets the cluster settle, and checks that all nodes report exactly the true outages. */
@@ -202,6 +217,33 @@ Deno.test("a suspension is an outage, also if the agent was paused and logs it l
   world.pause(world.owner()!, SETTLE);
   world.run(SETTLE);
   assert.equal(world.outages(DEADTIME).length, 2);
+});
+
+// Breaks when the findings of a heartbeat, which follow a failure late, are taken for the present.
+Deno.test("the witness is said to hear a lost node only if it has received newer frames", () => {
+  const [failed, parted] = [new Logged(), new Logged()];
+  failed.powerCut("a");
+  parted.cut("a", ["b"]);
+  for (const world of [failed, parted]) world.run(DEADTIME + 1);
+  assert.match(failed.problemsWith([]), /Node a is unreachable\.The cluster has 2 of 3 votes/);
+  assert.match(parted.problemsWith([]), /Node a is unreachable\.w still receives its heartbeats/);
+});
+
+Deno.test("the links of a node that has just returned are not reported as down", () => {
+  const world = new Logged();
+  const findings = ["0", "1"].map((name) => ({
+    code: "link-down",
+    name,
+    detail: "",
+    values: ["a"],
+  }));
+  world.powerCut("a");
+  world.run(SETTLE);
+  world.start("a");
+  world.run(DEADTIME / 2);
+  assert.doesNotMatch(world.problemsWith(findings), /Heartbeat link|unreachable/);
+  world.run(DEADTIME);
+  assert.match(world.problemsWith(findings), /link 0 is down.*link 1 is down/);
 });
 
 // Breaks when a node blames the other nodes for the silence on its own unplugged link.
