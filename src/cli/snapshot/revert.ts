@@ -21,7 +21,7 @@ export const revertCommand = defineCommand(
   message`Undo an unfinished resync on this node after the other replica was permanently lost. The agent must be stopped.`,
   object({
     volume: argument(volumeName, {
-      description: message`The name of a volume in the configuration file.`,
+      description: message`The name of the volume.`,
     }),
     yes: option("--yes", { description: message`Do not ask for confirmation.` }),
   }),

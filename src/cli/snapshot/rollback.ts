@@ -36,7 +36,7 @@ export const rollbackCommand = defineCommand(
   message`Return the volume of a stopped group to a snapshot, on all replicas.`,
   object({
     volume: argument(volumeName, {
-      description: message`The name of a volume in the configuration file.`,
+      description: message`The name of the volume.`,
     }),
     name: argument(string({ metavar: "NAME" }), {
       description: message`The name of the snapshot.`,

@@ -30,7 +30,7 @@ import { groupOf, namesOf, selectMembers, takeTogether } from "../../api/snapsho
 import { groupOption } from "../base/options.ts";
 
 const volume = argument(volumeName, {
-  description: message`The name of a volume in the configuration file.`,
+  description: message`The name of the volume.`,
 });
 const name = argument(string({ metavar: "NAME" }), {
   description: message`The name of the snapshot.`,

@@ -40,7 +40,7 @@ export const volumeCreateCommand = defineCommand(
   message`Create the replica of a volume on this node: create its file or check its device, and write its metadata.`,
   object({
     volume: argument(volumeName, {
-      description: message`The name of a volume in the configuration file.`,
+      description: message`The name of the volume.`,
     }),
     keepData: optional(option("--keep-data", {
       description:

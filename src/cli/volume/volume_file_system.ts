@@ -10,7 +10,7 @@ import { volumeName } from "../base/names.ts";
 import { runVolumeFormat, runVolumeFsck } from "../../admin/volume/file_system.ts";
 
 const volumeArgument = argument(volumeName, {
-  description: message`The name of a volume in the configuration file.`,
+  description: message`The name of the volume.`,
 });
 
 export const volumeFormatCommand = defineCommand(

@@ -26,7 +26,7 @@ import { awaitVerify, statusOf } from "./verify_wait.ts";
 import { attempt } from "./volume.ts";
 
 const volume = argument(volumeName, {
-  description: message`The name of a volume in the configuration file.`,
+  description: message`The name of the volume.`,
 });
 
 export const volumeConnectCommand = defineCommand(

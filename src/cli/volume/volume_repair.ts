@@ -26,7 +26,7 @@ export const volumeRepairCommand = defineCommand(
   message`Examine the lost, disputed and mismatched blocks again, and list those that remain. Run this on the active node. The exit status is 1 if any remain.`,
   object({
     volume: argument(volumeName, {
-      description: message`The name of a volume in the configuration file.`,
+      description: message`The name of the volume.`,
     }),
     keep: optional(option("--keep", nodeName, {
       description:

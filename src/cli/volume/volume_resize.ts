@@ -12,7 +12,7 @@ export const volumeResizeCommand = defineCommand(
   message`Grow a volume on all its nodes to the size in the configuration file, while it stays in use. "bascule apply" includes this step. Without SSH, copy the configuration file to every node and run this command, which also pushes the file. NBD clients see the new size when they reconnect.`,
   object({
     volume: argument(volumeName, {
-      description: message`The name of a volume in the configuration file.`,
+      description: message`The name of the volume.`,
     }),
     filesystem: optional(option("--filesystem", {
       description:
