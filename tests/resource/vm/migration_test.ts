@@ -125,11 +125,13 @@ e2eTest("a guest survives migrations and their failures, and boots after a crash
     }
 
     await pinged(cluster, "crash of the host", async () => {
-      await interrupted(cluster, hosts, owner, () =>
-        owner.powerCut());
+      await interrupted(cluster, hosts, owner, async () => {
+        await owner.powerCut();
+        // Unlike a real system, this guest sends nothing at boot, so the bridges need ARP to find it.
+        // That must not wait for the command, which ends several seconds after the boot.
+        await must(network.on("client", entry.replace("add", "del").split(" ")));
+      });
       await hosts.assertRuns(cluster.other(owner), 2);
-      // Unlike a real system, this guest sends nothing at boot, so the bridges need ARP to find it.
-      await must(network.on("client", entry.replace("add", "del").split(" ")));
     });
     const records = hosts.assertRecords(cluster.other(owner));
     if (ROUNDS > 1) {
