@@ -122,6 +122,7 @@ export const SUBLAYERS: Readonly<Record<string, readonly string[]>> = {
     "witness_instances.ts",
     "witness_account",
     "config_differences.ts",
+    "discovery",
     "host_checks",
     "remote",
     "restart",

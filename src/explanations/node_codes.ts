@@ -267,7 +267,8 @@ export const NODE_CODES = {
   ),
   "account-differs": warning(
     { update: "acknowledgeable", apply: "ignores", traits: ["data-doubt"] },
-    "The account of a service is missing on a node, or has different ids.",
+    "The account of a service or of its user is missing on a node, or has different ids. It also " +
+      "appears if a user's lock, expiry date, right to a shell or replicated home differs.",
   ),
   // A change of one node after the other causes this problem and the next two on its way.
   "service-file-differs": brief(

@@ -36,6 +36,26 @@ function localProgram(name: string, install: string, ...settings: string[]): Ser
   };
 }
 
+const OFTEN = "Environment=BASCULE_INSPECTION_INTERVAL=20s";
+
+/** An item is a mail to the user of that name. The third user is created after the group. */
+const OPENSMTPD: Service = {
+  packages: "opensmtpd",
+  units: "opensmtpd",
+  setUp: append(
+    "/etc/smtpd.conf",
+    ...["listen on 0.0.0.0", 'match from any for domain "example.org" action "local"'],
+  ) + `sed -i '/^listen on localhost/d' /etc/smtpd.conf; systemctl restart opensmtpd
+      useradd -m first; useradd -m second`,
+  put: `printf 'Subject: item-%s\\r\\n\\r\\nstored\\r\\n' $ITEM | ${CURL} -T - \\
+      --mail-from bob@example.org --mail-rcpt $ITEM@example.org smtp://$HOST/witness.example.org`,
+  has: "ssh $HOST grep -r item-$ITEM /home/$ITEM/Maildir",
+  question: [/\/home may hold data: opensmtpd can act as any user/, "--data /home"],
+  later: `useradd -m third
+      timeout 300 sh -c 'until bascule health | grep "user third"; do sleep 2; done'
+      bascule config copy --group app --yes`,
+};
+
 export const APPLICATIONS: Readonly<Record<string, Service>> = {
   "dokuwiki": {
     packages: "apache2 libapache2-mod-php dokuwiki",
@@ -76,22 +96,32 @@ export const APPLICATIONS: Readonly<Record<string, Service>> = {
     has: "ssh $HOST grep item-$ITEM /var/mail/alice",
     question: [/\/home may hold data: exim4 can act as any user/, "--local /home"],
   },
-  // An item is a mail to the user of that name. The third user is created after the group.
-  "opensmtpd": {
-    packages: "opensmtpd",
-    units: "opensmtpd",
-    setUp: append(
-      "/etc/smtpd.conf",
-      ...["listen on 0.0.0.0", 'match from any for domain "example.org" action "local"'],
-    ) + `sed -i '/^listen on localhost/d' /etc/smtpd.conf; systemctl restart opensmtpd
-      useradd -m first; useradd -m second`,
-    put: `printf 'Subject: item-%s\\r\\n\\r\\nstored\\r\\n' $ITEM | ${CURL} -T - \\
-      --mail-from bob@example.org --mail-rcpt $ITEM@example.org smtp://$HOST/witness.example.org`,
-    has: "ssh $HOST grep -r item-$ITEM /home/$ITEM/Maildir",
-    question: [/\/home may hold data: opensmtpd can act as any user/, "--data /home"],
-    later: `useradd -m third
-      timeout 300 sh -c 'until bascule health | grep "user third"; do sleep 2; done'
-      bascule config copy --group app --yes`,
+  "opensmtpd": OPENSMTPD,
+  // /home cannot move as a whole, so the agent must report the third user. Its advice is followed.
+  "opensmtpd beside an administrator": {
+    ...OPENSMTPD,
+    setUp: `${OPENSMTPD.setUp}; useradd -m -G sudo eve; touch /home/eve/notes
+      mkdir /etc/systemd/system/bascule.service.d
+      ${append("/etc/systemd/system/bascule.service.d/often.conf", "[Service]", OFTEN)}`,
+    question: [
+      /\/home\/first and \/home\/second may hold data/,
+      "--data /home/first --data /home/second",
+    ],
+    later:
+      `await() { timeout 300 sh -c "until $1; do sleep 2; done" || { bascule health; false; }; }
+      useradd -m third; echo stored | sendmail third
+      await 'grep -rq stored /home/third/Maildir'
+      await 'bascule health | grep /home/third'
+      bascule health --json | grep host-check-failed
+      bascule config copy --group app --yes
+      bascule check --host 2>&1 | grep 'the home' >/root/advice
+      test $(wc -l </root/advice) = 1
+      eval "$(cut -d'"' -f2 /root/advice)"
+      await 'bascule health | grep "replicated home"'
+      eval "$(cut -d'"' -f4 /root/advice) --yes"
+      await 'bascule health | grep ^OK'
+      grep -r stored ~third/Maildir`,
+    has: `ssh $HOST grep -r item-$ITEM "~$ITEM/Maildir"`,
   },
   // An item is a mailbox. Cyrus does not use the home of a user.
   "cyrus": {

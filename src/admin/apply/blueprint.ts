@@ -38,6 +38,8 @@ export interface WantedAccounts {
   readonly groups: readonly WantedGroup[];
   /** All ids of the origin. An id that another node chooses avoids them, for the sake of later groups. */
   readonly usedIds: readonly number[];
+  /** The groups of the origin whose memberships are copied, even if the services do not need them. */
+  readonly governedGroups?: readonly string[];
 }
 
 /** A package of the origin. */

@@ -1,12 +1,20 @@
 /** How a node differs from another one in a group's files and accounts, and the text that shows it. */
 import { listed } from "../../base/format.ts";
-import type { AccountAdditions, WantedUser } from "./blueprint.ts";
+import { shellLine } from "../../base/quote.ts";
+import {
+  ADMINISTRATIVE_GROUPS,
+  isPerson,
+  refusesLogins,
+} from "../../resource/profile/residents.ts";
+import type { AccountAdditions, WantedAccounts, WantedUser } from "./blueprint.ts";
 import { describePreparation } from "./preparation_text.ts";
 
-/** A file, or the password of a user, that the copy changes. */
+/** A file, or the account of a user, that the copy changes. */
 export interface Change {
-  readonly action: "create" | "replace" | "set-access" | "set-aside" | "set-password";
+  readonly action: "create" | "replace" | "set-access" | "set-aside" | "set-password" | "run";
   readonly name: string;
+  /** For `run`, the command that changes the account. */
+  readonly command?: readonly string[];
   /** The receiver may have the later version, so only a person may decide. */
   readonly mayBeNewer: boolean;
   /** A restriction on the receiver has no date, so only a person may undo it. */
@@ -41,7 +49,50 @@ export function passwordChanges(
     const [, own = "", day] = shadow.find(([user]) => user === name) ?? [];
     if (password === undefined || own === password || !own.includes("$")) return [];
     const isOlder = Number(day) > 0 && Number(day) < passwordDay;
-    return { action: "set-password", name, mayBeNewer: !isOlder || own.startsWith("!") };
+    const onlyLocks = password === `!${own}`;
+    const mayBeNewer = !onlyLocks && (!isOlder || own.startsWith("!"));
+    return { action: "set-password", name, mayBeNewer };
+  });
+}
+
+/**
+ * Copies what else keeps an existing person out, and the path of a replicated home. Any other shell
+ * stays, because the origin's may not be installed. The receiver's administrators keep their groups,
+ * and a script cannot lock them out.
+ *
+ * @param tables the rows of the receiver's files in /etc
+ */
+export function settingChanges(
+  { users, governedGroups = [] }: WantedAccounts,
+  tables: Readonly<Record<"passwd" | "shadow" | "group", readonly (readonly string[])[]>>,
+  isReplicated: (path: string) => boolean,
+): Change[] {
+  return users.filter(({ id }) => isPerson(id)).flatMap((user) => {
+    const { name, expires = "" } = user;
+    const row = tables.passwd.find(([each]) => each === name);
+    if (row === undefined) return [];
+    const [, , , , , home = "", shell = ""] = row;
+    const ownExpiry = tables.shadow.find(([each]) => each === name)?.[7] ?? expires;
+    const groups = tables.group.filter((it) => it[3]?.split(",").includes(name)).map(([it]) => it!);
+    const isAdministrator = groups.some((it) => ADMINISTRATIVE_GROUPS.includes(it));
+    const changes: Change[] = [];
+    const add = (command: string[], more: Partial<Change> = {}) =>
+      changes.push({ action: "run", name, command, mayBeNewer: isAdministrator, ...more });
+    if (ownExpiry !== expires) {
+      const widensAccess = Number(expires || Infinity) > Number(ownExpiry || Infinity);
+      add(["usermod", "-e", expires, name], { widensAccess });
+    }
+    if (refusesLogins(shell) !== refusesLogins(user.shell)) {
+      add(["usermod", "-s", user.shell, name], { widensAccess: refusesLogins(shell) });
+    }
+    if (home !== user.home && isReplicated(user.home)) {
+      add(["usermod", "-d", user.home, name], isReplicated(home) ? { mayBeNewer: true } : {});
+    }
+    for (const group of isAdministrator ? [] : groups) {
+      const hasLeft = governedGroups.includes(group) && !user.furtherGroups.includes(group);
+      if (hasLeft) add(["gpasswd", "-d", name, group]);
+    }
+    return changes;
   });
 }
 
@@ -58,7 +109,10 @@ export function driftLines(drift: Drift, origin: string): string[] {
   ];
 }
 
-function describeChange({ action, name, mayBeNewer }: Change, origin: string): string {
+function describeChange(
+  { action, name, mayBeNewer, command = [] }: Change,
+  origin: string,
+): string {
   switch (action) {
     case "create":
       return `create ${name}`;
@@ -68,6 +122,8 @@ function describeChange({ action, name, mayBeNewer }: Change, origin: string): s
       return `change the owner, mode or ACL of ${name}`;
     case "set-aside":
       return `set aside ${name}, which ${origin} does not have`;
+    case "run":
+      return `change the account ${name}: ${shellLine(...command)}`;
     case "set-password":
       return `replace the password of ${name}` +
         (mayBeNewer ? `, which may be NEWER than on ${origin}` : "");

@@ -124,6 +124,27 @@ export function administratorsIn(path: string, all: readonly Administrator[]): A
   return all.filter(({ home }) => isWithin(`${home}/.ssh`, path));
 }
 
+/**
+ * The homes that stay on each node by a decision, so that the agents do not report them. All of /home is
+ * among them only if the services use no home there, because it includes the homes of later users.
+ */
+export function homesLeftLocal(
+  clues: readonly Clue[],
+  { data, local }: Choices,
+  administrators: readonly Administrator[],
+): string[] {
+  const isInHome = (path: string) => isWithin(path, "/home");
+  const isReplicated = (home: string) =>
+    data.some((it) => isWithin(home, it) || isWithin(it, home));
+  const single = clues.filter(({ kind, path }) => kind === "home" && path !== "/home")
+    .map(({ path }) => path).filter((path) => !isReplicated(path));
+  // The home of an administrator stays local in any case, so it says nothing about the others.
+  const ordinary = single.filter((path) => administratorsIn(path, administrators).length === 0);
+  const isDeclined = ["/home", ...ordinary.filter(isInHome)].some((path) => local.includes(path));
+  const isUnused = isDeclined && !data.some(isInHome);
+  return [...new Set(isUnused ? ["/home", ...single.filter((path) => !isInHome(path))] : single)];
+}
+
 /** The symbolic links that lead to the data, and that neither the volume nor every system has. */
 export function linksTo(data: readonly string[], clues: readonly Clue[]): string[] {
   const isData = (path: string) => data.some((each) => isWithin(path, each));

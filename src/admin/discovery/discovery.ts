@@ -28,9 +28,10 @@ import {
   type Clue,
   directoriesOf,
   type Directory,
+  homesLeftLocal,
   linksTo,
 } from "./directories.ts";
-import { findAdministrators, withSingleHomes } from "./homes.ts";
+import { findAdministrators, mayUseHomes, withSingleHomes } from "./homes.ts";
 import {
   addressObstacles,
   bindsSingleAddresses,
@@ -40,7 +41,7 @@ import {
   otherUsers,
   reachableListeners,
 } from "./obstacles.ts";
-import { type PrivateFile, privateFilesOf } from "./private_files.ts";
+import { declinedFiles, type PrivateFile, privateFilesOf } from "./private_files.ts";
 import { probeService, virtualAddresses } from "./probe.ts";
 import { examineService, type Service, unitsNamed } from "./service.ts";
 
@@ -84,6 +85,8 @@ export interface Discovery {
   readonly administrators: readonly Administrator[];
   /** The paths in /etc that the group compares, so that `apply` copies them. */
   readonly copied: readonly string[];
+  /** The files and homes that stay on each node, for the key `compare_except`. */
+  readonly excepted: readonly string[];
   /** The settings that the other nodes get without a question. */
   readonly settings: readonly string[];
   /** The directories in the data and the copied files that may not work on a host with another name. */
@@ -119,13 +122,9 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
     TIMEOUT_MS,
     (signal) => findAdministrators(inquiry.hosts, view, queryWith(signal)),
   );
+  const spreadClues = () => withSingleHomes(clues, administrators, view);
   const directoriesWith = (choices: Choices) =>
-    directoriesOf(
-      withSingleHomes(clues, administrators, view),
-      choices,
-      whyForeign,
-      administrators,
-    );
+    directoriesOf(spreadClues(), choices, whyForeign, administrators);
   const dataIn = (all: Directory[]) => all.flatMap((it) => it.place === "volume" ? it.path : []);
   for (const path of dataIn(directoriesWith(inquiry.choices))) {
     clues.push(...await cluesBehindLinks(path, view));
@@ -141,10 +140,11 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
   }
   const virtual = virtualAddresses(inquiry.addresses);
   const names = services.map(({ name }) => name);
+  const homes = homesLeftLocal(spreadClues(), { ...decisions, data }, administrators);
   return {
     ...{ services: names, directories, sharers, administrators },
     copied: decisions.copy,
-    settings: services.flatMap(({ files }) => files),
+    ...comparisonOf(services, data, homes, declinedFiles(privateFiles, decisions.local)),
     namedAfterHost: [
       ...await namedAfterHost(data, view),
       ...await mentioningHost(decisions.copy, view),
@@ -166,6 +166,20 @@ export async function discover(inquiry: Inquiry): Promise<Discovery> {
       ),
     ],
   };
+}
+
+/** An exception must not keep a setting from the other nodes, such as a certificate in a home. */
+function comparisonOf(
+  services: readonly Service[],
+  data: readonly string[],
+  localHomes: readonly string[],
+  localFiles: readonly string[],
+): Pick<Discovery, "settings" | "excepted"> {
+  const settings = services.flatMap(({ files }) => files);
+  const homes = services.some((each) => mayUseHomes(each, data)) ? localHomes : [];
+  const excepted = [...homes, ...localFiles]
+    .filter((path) => !settings.some((file) => isWithin(file, path)));
+  return { settings, excepted };
 }
 
 /** Any mount below a directory, and a foreign one above it. */
@@ -195,7 +209,7 @@ async function sortedLinks(
 }
 
 /** The mount points that are never entered, because they may not respond, and what each one is. */
-function foreignMounts(
+export function foreignMounts(
   groups: readonly GroupConfig[],
   table: readonly Mount[],
 ): Map<string, string> {

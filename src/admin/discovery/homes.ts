@@ -9,8 +9,7 @@ import { isWithin } from "../../os/disk/mount_table.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
 import type { Query } from "../../resource/comparison/packages.ts";
 import { missingPrograms } from "../../resource/process/program_needs.ts";
-import { isPerson } from "../../resource/profile/residents.ts";
-import { ADMINISTRATIVE_GROUPS } from "../apply/plan/accounts.ts";
+import { ADMINISTRATIVE_GROUPS, isPerson, MAIL_SPOOL } from "../../resource/profile/residents.ts";
 import type { Administrator, Clue } from "./directories.ts";
 import type { Service } from "./service.ts";
 import { sudoersIn } from "./settings.ts";
@@ -40,7 +39,8 @@ export function ownAccounts({ name, users }: Service): Account[] {
   );
 }
 
-function accountIn(line: string): Account {
+/** Reads a row of passwd(5). */
+export function accountIn(line: string): Account {
   const [name = "", , uid, gid, , home = ""] = line.split(":");
   return { name, uid: Number(uid), gid: Number(gid), home };
 }
@@ -118,6 +118,23 @@ function canActAsUsers({ name, processes, users }: Service): boolean {
     const { mode, uid } = statIfExists(`/proc/${pid}/exe`) ?? {};
     return BigInt(`0x${permitted}`) & SETUID || uid === 0 && mode! & 0o4000;
   });
+}
+
+/** Whether one of these directories is a home, holds homes, or is a part of one. */
+export function includesHome(paths: readonly string[]): boolean {
+  const homes = accounts().filter(({ uid }) => isPerson(uid)).map(({ home }) => home);
+  return paths.some((path) => isWithin(path, "/home") || homes.includes(path));
+}
+
+/**
+ * Most daemons can act as any user. Those that serve the users also check their passwords, or have their
+ * mailboxes or homes among the replicated directories `data`.
+ */
+export function mayUseHomes(service: Service, data: readonly string[]): boolean {
+  // Red Hat's /var/mail is a symbolic link.
+  const hasMailboxes = data.includes(MAIL_SPOOL) || data.includes("/var/spool/mail");
+  const servesUsers = letsUsersLogIn(service.files) || hasMailboxes || includesHome(data);
+  return servesUsers && canActAsUsers(service);
 }
 
 /**

@@ -2,10 +2,10 @@
  * Finds the secrets in /etc that a service may read although none of its packages or settings names
  * them, such as the password database of a library. It changes nothing.
  */
+import { statIfExists } from "../../os/disk/file_errors.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
-import { isCommonFolder, isLocalFile } from "../../resource/comparison/exclusions.ts";
+import { isCommonFolder, isLocalFile, isMaintained } from "../../resource/comparison/exclusions.ts";
 import type { FileView } from "../../resource/comparison/file_view.ts";
-import { isMaintained } from "../apply/host/preparation/created.ts";
 import { filesBelow } from "./contents.ts";
 import { ownAccounts } from "./homes.ts";
 import type { Service } from "./service.ts";
@@ -45,6 +45,18 @@ export async function privateFilesOf(
     }
   }
   return found;
+}
+
+/**
+ * The files in /etc that the administrator wants to stay local. Without an exception, another node would
+ * get such a file if its installation creates the same path, or a directory above it.
+ */
+export function declinedFiles(files: readonly PrivateFile[], local: readonly string[]): string[] {
+  const asked = files.map(({ path }) => path).filter((path) =>
+    local.some((it) => isWithin(path, it))
+  );
+  const named = local.filter((path) => isWithin(path, "/etc") && statIfExists(path)?.isFile);
+  return [...new Set([...asked, ...named])];
 }
 
 /** The other files in these directories belong to the other instances, which have the same account. */

@@ -31,6 +31,7 @@ import { providersOf } from "../../resource/preflight.ts";
 import { findAccount } from "../../resource/process/account.ts";
 import { exposureOf } from "./disk_exposure.ts";
 import { agentProblems, exposedFiles, methodProblems } from "./fence_agents.ts";
+import { homeChecks } from "./local_homes.ts";
 import { blockedPorts, peerConnections } from "./platform/firewalld.ts";
 import { ownInstances, platformWarnings } from "./platform/platform.ts";
 import { systemProgramFindings } from "./system_programs.ts";
@@ -79,6 +80,7 @@ export function hostChecks(config: Config, node: NodeConfig, isInBackground = fa
         resourceChecks(resource, all.slice(0, index), name, known)
       );
     }),
+    ...homeChecks(config, name),
     { ...row("the platform", () => platformWarnings(config, node)), places: advice },
   ];
 }

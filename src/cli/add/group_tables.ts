@@ -66,6 +66,7 @@ export function groupTables(draft: GroupDraft): TextWithOption[] {
   ];
   if (resources.length === 0) return [];
   const links = draft.volume && draft.mount === undefined ? found?.links ?? [] : [];
+  const excepted = found?.excepted ?? [];
   return [
     ...volumeLines(draft),
     ...from("--name", "", `[groups.${tomlKey(name)}]`),
@@ -79,6 +80,11 @@ export function groupTables(draft: GroupDraft): TextWithOption[] {
       "--data",
       "# Each node needs these files, or these symbolic links to the data.",
       `compare = ${tomlArray([...new Set([...copied, ...links])])}`,
+    ),
+    ...excepted.length === 0 ? [] : from(
+      "--local",
+      "# These stay on each node. They are neither copied nor reported.",
+      `compare_except = ${tomlArray(excepted)}`,
     ),
     ...ping.length === 0 ? [] : from("--ping", `ping = ${tomlArray(ping)}`),
     ...endpointLines(draft.endpoints ?? found?.endpoints ?? []),

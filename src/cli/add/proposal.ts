@@ -4,7 +4,6 @@ import { message } from "@optique/core/message";
 import { multiple } from "@optique/core/modifiers";
 import { option } from "@optique/core/primitives";
 import { string } from "@optique/core/valueparser";
-import { isMaintained } from "../../admin/apply/host/preparation/created.ts";
 import {
   administratorsIn,
   type Choices,
@@ -23,7 +22,11 @@ import { listed } from "../../base/format.ts";
 import { shellLine, tomlArray, tomlString } from "../../base/quote.ts";
 import { statIfExists } from "../../os/disk/file_errors.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
-import { isCommonFolder, isMachineFile } from "../../resource/comparison/exclusions.ts";
+import {
+  isCommonFolder,
+  isMachineFile,
+  isMaintained,
+} from "../../resource/comparison/exclusions.ts";
 import { askLine, printError, printLine } from "../base/output.ts";
 
 /** The reasons that are shown for one directory. */

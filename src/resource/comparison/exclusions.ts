@@ -58,3 +58,10 @@ export const isForOtherProgram = matcherOf(
   inEtc(`init init.d rc.d sv runit cron* logrotate.d logcheck rsyslog.d ufw apt ppp insserv*
     bash_completion.d profile.d`),
 );
+
+/** The system maintains these for all packages: links that enable units, accounts, and indexes. */
+export const isMaintained = matcherOf(
+  inEtc(`rc*.d runlevels runit sv systemd/*.wants systemd/*.requires
+  alternatives passwd* shadow* group- gshadow* subuid* subgid* .pwd.lock .updated mailcap xml sgml
+  ssl/certs/*.0 apparmor.d/cache bascule`),
+);

@@ -87,7 +87,7 @@ export class FileView {
   }
 
   /** The fields of the local users or groups. */
-  async rows(table: "passwd" | "group"): Promise<string[][]> {
+  async rows(table: "passwd" | "group" | "shadow"): Promise<string[][]> {
     const { path, info } = await this.resolve(`/etc/${table}`);
     return (info ? await Deno.readTextFile(path) : "").split("\n").map((row) => row.split(":"));
   }

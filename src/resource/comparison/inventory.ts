@@ -32,6 +32,8 @@ export interface Item {
   readonly isDirectory?: boolean;
   /** The account owns no file that moves between the nodes, so only its existence matters. */
   readonly hasAnyId?: boolean;
+  /** What restricts a person's logins, and where its data are. Only the keys that two nodes have count. */
+  readonly settings?: Readonly<Record<string, string>>;
   /** When the content last changed, in milliseconds since the epoch. */
   readonly modified?: number;
   /** When the content, the owner or the mode last changed. */

@@ -5,10 +5,16 @@ import type { ResourceConfig } from "../../config/types.ts";
 import { isWithin } from "../../os/disk/mount_table.ts";
 
 /** Every local user has a mailbox here, from the first mail on. Red Hat makes it a symbolic link. */
-const MAIL_SPOOL = "/var/mail";
+export const MAIL_SPOOL = "/var/mail";
+
+/** These groups make a user an administrator of the machine, which no service needs. */
+export const ADMINISTRATIVE_GROUPS: readonly string[] = ["root", "sudo", "wheel", "admin"];
 
 /** The ids of people, according to the defaults of login.defs(5). */
 export const isPerson = (id: number): boolean => id >= 1000 && id <= 60_000;
+
+/** Whether a shell ends every login. */
+export const refusesLogins = (shell: string): boolean => /\/(nologin|false)$/.test(shell);
 
 /**
  * Each node needs these accounts even if they own no file yet, or it would reject their mail and their

@@ -35,7 +35,9 @@ export function differencesOf(inventories: ReadonlyMap<string, Inventory>): Diff
       return isMissing ? [{ kind, name, node, readers, value: MISSING }] : [];
     });
     const denials = denialsOf(held.filter(({ access }) => access !== undefined));
-    if (!held.some((one) => held.some((other) => differ(one, other)))) return denials;
+    if (!held.some((one) => held.some((other) => differ(one, other)))) {
+      return [...differingSettings(held), ...denials];
+    }
     const minor = held.every(({ isMinor }) => isMinor);
     const directory = held.every(({ isDirectory }) => isDirectory);
     const flags = { ...(minor && { minor }), ...(directory && { directory }) };
@@ -45,6 +47,19 @@ export function differencesOf(inventories: ReadonlyMap<string, Inventory>): Diff
   const distinct = Map.groupBy(found, ({ kind, name, user }) => `${kind} ${user} ${name}`).values();
   return [...Map.groupBy(distinct.map(([it]) => it!), ({ kind, minor }) => `${kind} ${minor}`)]
     .flatMap(([, each]) => each.slice(0, MAX_LISTED));
+}
+
+/** A node of an earlier version sends no settings. A service starts whatever they are. */
+function differingSettings(held: readonly Held[]): Difference[] {
+  const known = held.filter(({ settings }) => settings !== undefined);
+  const keys = Object.keys(known[0]?.settings ?? {}).filter((key) => {
+    const values = new Set(known.map(({ settings }) => settings![key]));
+    return values.size > 1 && !values.has(undefined);
+  });
+  if (keys.length === 0) return [];
+  const sides = known
+    .map(({ node, settings }) => ({ node, value: keys.map((key) => settings![key]).join(", ") }));
+  return [{ kind: "user", name: known[0]!.name, sides, minor: true, settings: true }];
 }
 
 /** The users who can read a file on some of the nodes, but not on all of them. */

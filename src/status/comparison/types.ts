@@ -24,6 +24,8 @@ export interface Difference {
   readonly minor?: true;
   /** Every node has this directory of a program. Its code may differ, or what the service writes. */
   readonly directory?: true;
+  /** The user has the same ids, but another lock, expiry date, shell or home. */
+  readonly settings?: true;
   /** The newest comes first. */
   readonly sides: readonly Side[];
 }

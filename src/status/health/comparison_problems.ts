@@ -155,6 +155,7 @@ function accountProblem(group: string, found: Shared, owner?: string | null): Pr
   const { kind, name, sides } = found;
   const model = sides.find((side) => side.node === owner && !isMissing(side)) ?? sides[0]!;
   const others = sides.filter(({ value }) => value !== model.value);
+  if (found.settings) return settingsProblem(group, found, model.node);
   const renumbering =
     `Give ${name} ${model.value} with usermod and groupmod, and correct the owner of its local files`;
   const fixes = [
@@ -178,9 +179,26 @@ function accountProblem(group: string, found: Shared, owner?: string | null): Pr
   });
 }
 
+function settingsProblem(group: string, found: Shared, model: string): Problem {
+  const { name, sides } = found;
+  return problem("account-differs", "group", group, {
+    at: `user:${name}`,
+    summary: `The user ${name}, who uses ${group}, has different settings on the nodes`,
+    details: sides.map(sideText),
+    consequence:
+      "After a failover, a disabled user may log in, or a user may be refused or lack files",
+    remedies: [
+      remedy(`If ${model} is correct, copy from it`, accountCopy(group, model)),
+      remedy("Or make the accounts equal yourself", manual(model, "Run usermod on each node")),
+      exclusion([found]),
+    ],
+  });
+}
+
 function ownersProblem(group: string, all: readonly Shared[], owner?: string | null): Problem {
-  const sides = all.flatMap(behind);
+  const sides = all.filter(({ settings }) => !settings).flatMap(behind);
   const renumbered = nodesOf(sides.filter((side) => !isMissing(side)));
+  const needsCopy = sides.some(isMissing) || all.some(({ settings }) => settings);
   const [model] = all.flatMap(({ sides }) => sides).filter((side) => !isMissing(side))
     .sort((a, b) => Number(b.node === owner) - Number(a.node === owner));
   return problem("account-differs", "group", group, {
@@ -194,7 +212,7 @@ function ownersProblem(group: string, all: readonly Shared[], owner?: string | n
       remedy(
         "Make the accounts equal",
         ...renumbered.map((it) => manual(it, "Give the accounts the same ids on all nodes")),
-        ...sides.some(isMissing) ? [accountCopy(group, model!.node)] : [],
+        ...needsCopy ? [accountCopy(group, model!.node)] : [],
       ),
       exclusion(all),
     ],

@@ -139,7 +139,7 @@ export const PUBLIC_FIELDS: Readonly<Record<string, string>> = {
   "files": "path",
   "files.hashes": "*",
   "comparison": "group nodes",
-  "comparison.differences": "kind name user file minor directory",
+  "comparison.differences": "kind name user file minor directory settings",
   "comparison.differences.sides": "node value changed",
   "comparison.gaps": "node reason unsupported",
   "comparison.compared": "paths packages users groups otherAccounts",

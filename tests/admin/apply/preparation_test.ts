@@ -228,6 +228,15 @@ long(siteTest)("the copy of a group makes later files and accounts equal", async
   await admin.sh("node2", "test ! -e /etc/post/keys/key; chmod 700 /etc/post/keys");
   await admin.sh("node1", `${COPY} --yes`);
 
+  // Breaks when a disabled user can log in to the other node, or a script enables one there.
+  const alice = "id alice; getent passwd alice; getent shadow alice | cut -d: -f2,8";
+  await admin.sh("node1", `usermod -L -e 1 -s /bin/false -G '' alice; ${COPY} --yes`);
+  assert.equal(await admin.sh("node2", alice), await admin.sh("node1", alice));
+  await admin.sh("node1", "usermod -e '' -s /bin/sh alice");
+  assert.equal((await admin.site.run("node1", `${COPY} --yes`)).code, 2);
+  await admin.sh("node1", answering("yes"));
+  assert.equal(await admin.sh("node2", alice), await admin.sh("node1", alice));
+
   // Breaks when a link in a directory overwrites the file of a package.
   const unit = "/usr/lib/systemd/system/post-cleaner.service";
   await admin.sh(

@@ -1,7 +1,7 @@
 /** Which machines are prepared from which node, and for which groups the created files count. */
 import assert from "node:assert/strict";
 import type { WantedUser } from "../../../src/admin/apply/blueprint.ts";
-import { passwordChanges } from "../../../src/admin/apply/drift.ts";
+import { passwordChanges, settingChanges } from "../../../src/admin/apply/drift.ts";
 import type { HostFacts } from "../../../src/admin/apply/facts.ts";
 import { usersOfPaths } from "../../../src/admin/apply/host/preparation/attribution.ts";
 import { modelsOf } from "../../../src/admin/apply/plan/models.ts";
@@ -140,4 +140,40 @@ Deno.test("a password is replaced without a question only if it is certainly old
   for (const day of ["200", "201", "0", ""]) assert.equal(changeFor("$6$old", day), true);
   assert.equal(changeFor("!$6$old", "199"), true);
   for (const own of ["$6$new", "!", "*"]) assert.equal(changeFor(own, "199"), undefined);
+});
+
+Deno.test("a script can disable a user on another node, but cannot enable one", () => {
+  // Breaks when a disabled user can log in after a failover, or a script locks out an administrator.
+  const alice = { name: "alice", id: 1001, home: "/home/alice", shell: "/bin/sh" };
+  const changesFor = (
+    wanted: Partial<WantedUser>,
+    { shell = "/bin/sh", expires = "", groups = [] as string[] } = {},
+  ) => {
+    const users = [{ ...alice, furtherGroups: ["staff"], ...wanted } as WantedUser];
+    const accounts = { users, groups: [], usedIds: [], governedGroups: ["staff", "sales"] };
+    const tables = {
+      passwd: [["alice", "x", "1001", "100", "", alice.home, shell]],
+      shadow: [["alice", "!", "", "", "", "", "", expires]],
+      group: groups.map((name) => [name, "x", "7", "bob,alice"]),
+    };
+    return settingChanges(accounts, tables, (path) => path.startsWith("/volume/"))
+      .map((it) => it.command!.join(" ") + (it.mayBeNewer || it.widensAccess ? "?" : ""));
+  };
+  assert.deepEqual(changesFor({ expires: "1" }), ["usermod -e 1 alice"]);
+  assert.deepEqual(changesFor({ expires: "9" }, { expires: "1" }), ["usermod -e 9 alice?"]);
+  assert.deepEqual(changesFor({}, { expires: "1" }), ["usermod -e  alice?"]);
+  assert.deepEqual(changesFor({ shell: "/bin/false" }), ["usermod -s /bin/false alice"]);
+  assert.deepEqual(changesFor({}, { shell: "/sbin/nologin" }), ["usermod -s /bin/sh alice?"]);
+  assert.deepEqual(changesFor({ home: "/volume/alice" }), ["usermod -d /volume/alice alice"]);
+  assert.deepEqual(changesFor({}, { groups: ["staff", "sales", "own"] }), [
+    "gpasswd -d alice sales",
+  ]);
+  assert.deepEqual(changesFor({ expires: "1" }, { groups: ["sales", "sudo"] }), [
+    "usermod -e 1 alice?",
+  ]);
+  for (const same of [{ shell: "/bin/zsh" }, { home: "/srv/alice" }, { id: 999, expires: "1" }]) {
+    assert.deepEqual(changesFor(same), []);
+  }
+  const locked = [{ ...alice, password: "!$6$same" } as WantedUser];
+  assert.equal(passwordChanges(locked, [["alice", "$6$same", "200"]])[0]!.mayBeNewer, false);
 });

@@ -1,5 +1,6 @@
 /** Services with data in several places, run by add_test.ts beside a systemd of its own. */
 import assert from "node:assert/strict";
+import { homeChecks } from "../../../src/admin/host_checks/local_homes.ts";
 import { parseConfig } from "../../../src/config/parse.ts";
 import { bascule } from "../../cli/program.ts";
 import { must } from "../../e2e/network.ts";
@@ -185,6 +186,34 @@ assert.match(
   /\/home\/bob +portal[^]*stay on each node[^]*\/home +each node needs the SSH/,
 );
 
+// Breaks when the home of a later user stays local unnoticed, or a home is reported without a reason.
+async function reportedHomes(...answers: string[]): Promise<string[]> {
+  const [code, group, errors] = await bascule(...PORTAL, ...answers);
+  assert.equal(code, 0, errors);
+  const before = Deno.readTextFileSync("/etc/passwd");
+  const later = ["dan", "fay", "gus"];
+  const rows = later.map((name, n) => `${name}:x:${6000 + n}:100::/home/${name}:/bin/sh\n`);
+  write("/etc/passwd", before + rows.join(""));
+  for (const path of ["dan/.profile", "fay/Maildir/new/1", "gus/notes"]) write(`/home/${path}`, "");
+  write("/etc/sudoers.d/later", "gus ALL=(ALL) ALL\n");
+  const { config } = parseConfig(`${Deno.readTextFileSync(FILE)}\n${group}`, FILE);
+  const check = homeChecks(config!, "a").find(({ about }) => about === "groups.portal: ")!;
+  const found = await check.run(new AbortController().signal);
+  write("/etc/passwd", before);
+  for (const name of later) Deno.removeSync(`/home/${name}`, { recursive: true });
+  return found.map((text) => /^the home (\S+)/.exec(`${text}`)![1]!);
+}
+const BOTH = ["/home/dan", "/home/fay"];
+assert.deepEqual(await reportedHomes("--data", "/home/bob", "--local", "/home"), BOTH);
+assert.deepEqual(await reportedHomes("--local", "/home"), []);
+Deno.mkdirSync("/var/mail", { recursive: true });
+assert.deepEqual(await reportedHomes("--data", "/var/mail", "--local", "/home"), []);
+// Nobody was asked, because only administrators had a home.
+write("/etc/sudoers.d/all", "ann,bob ALL=(ALL) ALL\n");
+assert.deepEqual(await reportedHomes("--data", "/var/mail"), ["/home/fay"]);
+assert.deepEqual(await reportedHomes(), []);
+Deno.removeSync("/etc/sudoers.d/all");
+
 // Breaks when a group without a volume, or a service that cannot change its user, causes that question.
 assert.doesNotMatch(
   (await bascule("add", "portal", "--local", "/var/lib/portal", "--dry-run"))[2],
@@ -228,6 +257,11 @@ const asked = [...(await addPortal(2)).matchAll(/--copy (\S+?)\.? /g)].map((matc
 assert.deepEqual(asked, ["/etc/passwords.db", "/etc/tokens/own"]);
 const ANSWERS = ["--copy", "/etc/passwords.db", "--local", "/etc/tokens"];
 assert.match((await bascule(...PORTAL, ...ANSWERS))[1], /^compare = \["\/etc\/passwords.db"\]$/m);
+// Breaks when the other node gets a declined file, because its installation creates the same path.
+assert.match(
+  (await bascule(...PORTAL, ...ANSWERS))[1],
+  /^compare_except = \["\/etc\/tokens\/own"\]$/m,
+);
 for (const path of ["/etc", "/etc/passwd", "/etc/krb5.keytab", "/var/lib/portal"]) {
   assert.match(await addPortal(2, ...ANSWERS, "--copy", path), /needs its own|is not in \/etc/);
 }

@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import {
   type Clue,
   directoriesOf,
+  homesLeftLocal,
   whyUnmovable,
 } from "../../../src/admin/discovery/directories.ts";
 import { isDisposable, isNamedAfter } from "../../../src/admin/discovery/names.ts";
@@ -202,4 +203,17 @@ Deno.test("settings show the use of other services", () => {
   );
   assert.ok(refersTo(file("host = 127.0.0.1:3306"), { address: "*", port: 3306 }));
   assert.ok(!refersTo(file("host = 127.0.0.1:33060"), { address: "*", port: 3306 }));
+});
+
+Deno.test("the homes of later users are excepted only if all of /home was declined", () => {
+  // Breaks when an answer about one home hides the unreplicated home of a later user.
+  const clues = ["/home", "/home/ann", "/home/bob", "/home/eve", "/srv/dan"]
+    .map((path) => ({ path, kind: "home", why: "" } as const));
+  const left = (data: string[], local: string[]) =>
+    homesLeftLocal(clues, { data, local }, [{ name: "eve", home: "/home/eve" }]);
+  assert.deepEqual(left(["/home/ann", "/srv/dan"], ["/home"]), ["/home/bob", "/home/eve"]);
+  assert.ok(!left([], ["/home/eve"]).includes("/home"));
+  assert.deepEqual(left([], ["/home/ann", "/home/bob", "/srv/dan"]), ["/home", "/srv/dan"]);
+  assert.deepEqual(left(["/srv/dan"], ["/home"]), ["/home"]);
+  assert.deepEqual(left(["/home", "/srv/dan"], []), []);
 });

@@ -191,3 +191,38 @@ Deno.test("the modes are compared with a node that has not asked the kernel", ()
   assert.equal(compared(own, node("readable by d", ["d"])).differences.length, 0);
   assert.equal(compared(own, node("executable, readable by all", ["d"])).differences.length, 1);
 });
+
+// Breaks when a user who was disabled on one node can log in after a failover without a warning.
+Deno.test("the lock, the expiry date, the shell and the replicated home of a user are compared", async () => {
+  const { accounts } = subjectWith({}, { users: ["ann"], groups: [] }).observed;
+  async function node({ hash = "$6$secret", expires = "", shell = "/bin/sh", home = "/home/ann" }) {
+    const view = new FileView(["/srv/x"]);
+    const tables = {
+      passwd: `ann:x:1001:100::${home}:${shell}`,
+      shadow: `ann:${hash}:1:::::${expires}:`,
+      group: "",
+    };
+    view.rows = (table) => Promise.resolve([tables[table].split(":")]);
+    return { roots: [], items: [], accounts: await observedAccounts(accounts, view, query) };
+  }
+  const usual = await node({});
+  assert.doesNotMatch(JSON.stringify(usual), /secret/);
+  for (
+    const [change, value] of [
+      [{ hash: "!$6$secret" }, "a locked password"],
+      [{ expires: "1" }, "the expiry date 1970-01-02"],
+      [{ shell: "/usr/sbin/nologin" }, "no login shell"],
+      [{ home: "/srv/x/ann" }, "the replicated home /srv/x/ann"],
+    ] as const
+  ) {
+    const { problems } = compared(await node(change), usual);
+    assert.deepEqual(problems.map(({ id }) => id), ["account-differs:web:user:ann"]);
+    assert.equal(problems[0]!.details![0], `node1: ${value}`);
+    assert.match(JSON.stringify(problems[0]!.remedies[0]), /config copy --group web/);
+  }
+  for (const change of [{ hash: "!" }, { shell: "/bin/zsh" }, { home: "/users/ann" }]) {
+    assert.deepEqual(compared(await node(change), usual).differences, []);
+  }
+  const old = { ...usual, accounts: usual.accounts.map(({ settings: _, ...item }) => item) };
+  assert.deepEqual(compared(await node({ expires: "1" }), old).differences, []);
+});

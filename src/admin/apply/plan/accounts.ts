@@ -42,9 +42,6 @@ export interface AccountPlan {
   readonly obstacles: readonly string[];
 }
 
-/** These groups make a user an administrator of the machine, which no service needs. */
-export const ADMINISTRATIVE_GROUPS: readonly string[] = ["root", "sudo", "wheel", "admin"];
-
 /** One table while the changes are played through. */
 class Table {
   readonly collisions: string[] = [];

@@ -2,11 +2,11 @@
 import { matcherOf } from "../../../../resource/comparison/exclusions.ts";
 import type { FileView } from "../../../../resource/comparison/file_view.ts";
 import type { Query } from "../../../../resource/comparison/packages.ts";
-import { isPerson } from "../../../../resource/profile/residents.ts";
+import { ADMINISTRATIVE_GROUPS, isPerson } from "../../../../resource/profile/residents.ts";
 import { statIfExists } from "../../../../os/disk/file_errors.ts";
 import { dirname } from "node:path";
 import type { AccountKind, WantedAccounts, WantedGroup, WantedUser } from "../../blueprint.ts";
-import { ADMINISTRATIVE_GROUPS, type PresentAccounts } from "../../plan/accounts.ts";
+import type { PresentAccounts } from "../../plan/accounts.ts";
 
 /** An account that a service is known to use. */
 export interface Need {
@@ -47,6 +47,8 @@ export async function wantedAccounts(
   const [shadow, isExcepted] = [byName(await rowsOf("shadow")), matcherOf(except)];
   const needsOf = (kind: AccountKind, name: string) =>
     needs.filter((each) => each.kind === kind && each.name === name);
+  const isGoverned = (group: string) =>
+    !ADMINISTRATIVE_GROUPS.includes(group) && !isExcepted(`group:${group}`);
   const users = passwd.flatMap(
     ([name = "", , uid, gid = "", comment = "", home = "", shell = ""]): WantedUser[] => {
       const [id, own] = [Number(uid), needsOf("user", name)];
@@ -61,9 +63,7 @@ export async function wantedAccounts(
         isFixed: logsIn || own.some(({ isFixed }) => isFixed),
         group: groupRows.find((row) => row[2] === gid)?.[0] ?? gid,
         furtherGroups: groupRows.filter((row) => membersOf(row).includes(name)).map(([it]) => it!)
-          .filter((group) =>
-            !ADMINISTRATIVE_GROUPS.includes(group) && !isExcepted(`group:${group}`)
-          ),
+          .filter(isGoverned),
         ...info?.isDirectory && info.uid === id && { homeMode: info.mode! & 0o7777 },
         ...(hasLogins || logsIn) && password.includes("$") &&
           { password, passwordDay: Number(day) || 0 },
@@ -78,7 +78,9 @@ export async function wantedAccounts(
     const isFixed = all.some(({ isFixed }) => isFixed);
     return [{ name, id: Number(gid), isFixed, ...owning.includes(name) && { ownsFiles: true } }];
   });
-  return { users, groups, usedIds: [...passwd, ...groupRows].map(([, , id]) => Number(id)) };
+  const usedIds = [...passwd, ...groupRows].map(([, , id]) => Number(id));
+  const governedGroups = groupRows.map(([name]) => name!).filter(isGoverned);
+  return { users, groups, usedIds, governedGroups };
 }
 
 /** The local accounts, and those of a directory service that have a wanted name or id. */

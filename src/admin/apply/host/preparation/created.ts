@@ -5,16 +5,13 @@ import {
   isCommonFolder,
   isForOtherProgram,
   isMachineFile,
+  isMaintained,
   matcherOf,
 } from "../../../../resource/comparison/exclusions.ts";
 import type { OriginMachine } from "../../blueprint.ts";
 
 const inEtc = (names: string) => matcherOf(names.split(/\s+/).map((name) => `/etc/${name}`));
 
-/** The system maintains these for all packages: links that enable units, accounts, and indexes. */
-export const isMaintained = inEtc(`rc*.d runlevels runit sv systemd/*.wants systemd/*.requires
-  alternatives passwd* shadow* group- gshadow* subuid* subgid* .pwd.lock .updated mailcap xml sgml
-  ssl/certs/*.0 apparmor.d/cache bascule`);
 /** Even if a package creates these, their content is the administrator's: keys, jobs and privileges. */
 const isAdministrators = inEtc(
   "ssl pki ssh letsencrypt crontab anacrontab sudoers selinux systemd apt yum.repos.d zypp",

@@ -3,11 +3,19 @@ import { isDeepStrictEqual } from "node:util";
 import { CommandError } from "../../../../base/exit.ts";
 import { listed } from "../../../../base/format.ts";
 import { isWithin } from "../../../../os/disk/mount_table.ts";
+import { mountsOf } from "../../../../resource/comparison/subjects.ts";
 import type { ServiceFile } from "../../../remote/messages.ts";
 import { compareWithLocal, exposureOf } from "../../../remote/service_files.ts";
-import { type Change, type Drift, hasAdditions, passwordChanges } from "../../drift.ts";
+import {
+  type Change,
+  type Drift,
+  hasAdditions,
+  passwordChanges,
+  settingChanges,
+} from "../../drift.ts";
 import { planAccounts } from "../../plan/accounts.ts";
 import { abridged, exceptionAdvice } from "../../preparation_text.ts";
+import { runProgram, syncFileSystem } from "../programs.ts";
 import { presentAccounts, rowsOf } from "./account_tables.ts";
 import { createAccounts } from "./account_work.ts";
 import { displacementObstacles, inspectFiles, mayWidenAccess, replaceFiles } from "./file_work.ts";
@@ -28,7 +36,11 @@ export async function inspectDrift(site: Site): Promise<Drift> {
   for (const file of files) if (differing.includes(file.path)) changes.push(await changeOf(file));
   // A file that only this node has may have been created here, instead of being deleted on the origin.
   for (const name of surplus) changes.push({ action: "set-aside", name, mayBeNewer: true });
-  changes.push(...passwordChanges(blueprint.users, await rowsOf("shadow")));
+  const shadow = await rowsOf("shadow");
+  const tables = { shadow, passwd: await rowsOf("passwd"), group: await rowsOf("group") };
+  const isReplicated = (path: string) => mountsOf(config).some((mount) => isWithin(path, mount));
+  changes.push(...passwordChanges(blueprint.users, shadow));
+  changes.push(...settingChanges(blueprint, tables, isReplicated));
   const missing = await missingPackages(site, await openDatabase(query));
   const unfit = blueprint.architecture === Deno.build.arch
     ? []
@@ -88,9 +100,21 @@ export async function removeDrift(
   const passwords = namesOf("set-password");
   const { files } = await inspectFiles(site);
   const differing = namesOf("create", "replace", "set-access");
-  const saved = passwords.length > 0 ? ["/etc/shadow"] : [];
+  const commands = approved.changes.flatMap(({ command }) => command ? [command] : []);
+  const saved = [
+    ...passwords.length + commands.length > 0 ? ["/etc/shadow"] : [],
+    ...commands.length > 0 ? ["/etc/passwd", "/etc/group"] : [],
+  ];
   await replaceFiles(site, { files, differing, surplus: namesOf("set-aside") }, say, saved);
-  if (passwords.length === 0) return;
-  await createAccounts({ users: [], groups: [], memberships: [], passwords }, site.blueprints[0]!);
-  say(`replaced the password of ${abridged(passwords)}`);
+  if (passwords.length > 0) {
+    await createAccounts(
+      { users: [], groups: [], memberships: [], passwords },
+      site.blueprints[0]!,
+    );
+    say(`replaced the password of ${abridged(passwords)}`);
+  }
+  if (commands.length === 0) return;
+  for (const command of commands) await runProgram(...command);
+  await syncFileSystem("/etc");
+  say(`changed the account of ${abridged([...new Set(namesOf("run"))])}`);
 }

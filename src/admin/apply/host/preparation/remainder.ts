@@ -7,11 +7,15 @@ import { dirname } from "node:path";
 import { hasErrorCode } from "../../../../base/errors.ts";
 import { listed } from "../../../../base/format.ts";
 import { isWithin } from "../../../../os/disk/mount_table.ts";
-import { isMachineFile, matcherOf } from "../../../../resource/comparison/exclusions.ts";
+import {
+  isMachineFile,
+  isMaintained,
+  matcherOf,
+} from "../../../../resource/comparison/exclusions.ts";
 import { shortDigest, treeOf } from "../../../../resource/comparison/trees.ts";
 import type { ListedFile, OriginMachine, WantedPackage } from "../../blueprint.ts";
 import { abridged, placeOf } from "../../preparation_text.ts";
-import { entriesBelow, isMaintained, isSharedFolder } from "./created.ts";
+import { entriesBelow, isSharedFolder } from "./created.ts";
 import type { PackageDatabase } from "./package_database.ts";
 
 const AREAS = ["/etc", "/opt", "/usr/local"];
