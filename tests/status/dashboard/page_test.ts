@@ -164,6 +164,9 @@ async function worksByKeyboard(page: Page): Promise<void> {
   await tabTo(page, ".graph");
   await page.keyboard.press("End");
   await shown(page, ".graph output", / ago: Write .*, Read /);
+  const title = (await page.locator("figure h2").first().boundingBox())!;
+  const readout = (await page.locator(".graph output").first().boundingBox())!;
+  assert.ok(readout.y >= title.y + title.height, "the readout covers the title of its graph");
   await tabTo(page, "summary");
   await page.keyboard.press("Enter");
   await page.locator(".events li").waitFor();
