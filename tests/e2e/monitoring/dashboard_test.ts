@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { long } from "../../long.ts";
+import { releasedExecutable } from "../../released/releases.ts";
 import { shown } from "../../status/dashboard/browser.ts";
 import { type Site, until, withSite } from "../../status/dashboard/cluster.ts";
 import { e2eTest, must } from "../network.ts";
@@ -216,4 +217,63 @@ siteTest("the dashboard states an outage in which no data node was running", asy
   witness.resume();
   await shown(page, "#verdict", "Reported by witness");
   await page.locator("#stale").waitFor({ state: "hidden" });
+});
+
+/** Collects the texts of the problems that the nodes report until a condition holds. */
+async function problemsUntil(nodes: readonly Node[], condition: () => unknown): Promise<string> {
+  const texts = new Set<string>();
+  await until("the nodes have noticed the change", async () => {
+    for (const document of await Promise.all(nodes.map((node) => node.status()))) {
+      for (const it of document?.health?.problems ?? []) {
+        texts.add(`${it.summary} ${it.consequence}`);
+      }
+    }
+    return await condition();
+  });
+  return [...texts].join("\n");
+}
+
+siteTest("the dashboard follows an upgrade, a failover and a rollback", async (site) => {
+  const { node1, node2, witness, open, url } = site;
+  const [current, released] = [node1.executable, await releasedExecutable()];
+  const install = async (node: Node, executable: string) => {
+    assert.equal(await node.stop(), 0);
+    const logged = node.log.length;
+    node.executable = executable;
+    node.start();
+    await until("the port listens", () => node.log.includes("status port is listening", logged));
+    await isHealthy(node);
+    await isHealthy(node2);
+  };
+  const serves = async (node: Node) => {
+    const group = await node.group();
+    return group?.owner === node.name && group.state === "running";
+  };
+  await install(witness, released);
+  await install(node1, released);
+  await must(node2.command("move", "web", "node1"));
+  await isHealthy(node2);
+  const page = await open(url(node2));
+  await node1.powerCut();
+  assert.doesNotMatch(await problemsUntil([node2], () => serves(node2)), /still receives/);
+  const failover = /was down for [\d.]+ s.*Failover from node1 to node2, because node1 stopped/;
+  await shown(page, ".outage", failover);
+  await powerOn(node1);
+  await isHealthy(node2);
+  await install(node1, current);
+  await page.goto(url(node1));
+  await shown(page, ".outage", failover);
+  await shown(page, ".group", /Last failover at .*, from node1 to node2/);
+
+  await install(node2, released);
+  await page.goto(`${url(node1)}timeline`);
+  const moves = (await texts(page, ".outage")).join().match(/[FS]\w+over from \w+ to \w+/g);
+  assert.deepEqual(moves, [
+    "Switchover from node2 to node1",
+    "Failover from node1 to node2",
+    "Switchover from node2 to node1",
+    "Switchover from node1 to node2",
+  ]);
+  await page.goto(url(node2));
+  await shown(page, ".node.active", /node1.*ACTIVE.*web/);
 });
