@@ -68,6 +68,31 @@ withDirectory(
   },
 );
 
+// Breaks when the writes of a starting agent are mistaken for another use of the directory.
+withDirectory("a state directory with the agent's temporary files becomes private", async (dir) => {
+  const { files, exposed } = setUp(dir);
+  for (const name of ["known-files.json.new", "hold~", `links.${crypto.randomUUID()}~`]) {
+    Deno.writeTextFileSync(`${dir}/state/${name}`, "");
+  }
+  await files.observe({ volumes: [OPEN] });
+  assert.deepEqual(exposed(), []);
+});
+
+// Breaks when the witness in a container is told to remove its own access.
+withDirectory("an agent without privileges keeps the access of its own group", async (dir) => {
+  const { files, notes } = setUp(dir);
+  Deno.chmodSync(`${dir}/state`, 0o775);
+  const { uid } = Deno;
+  const other = uid()! + 1;
+  Deno.uid = () => other;
+  try {
+    await files.observe({ volumes: [] });
+  } finally {
+    Deno.uid = uid;
+  }
+  assert.deepEqual([Deno.statSync(`${dir}/state`).mode! & 0o777, notes], [0o770, []]);
+});
+
 withDirectory("a mode that cannot be changed is reported once", async (dir) => {
   const { files, notes, exposed } = setUp(dir);
   const { chmod } = Deno;

@@ -52,6 +52,10 @@ async function witness(): Promise<void> {
   const children = () => Deno.readTextFileSync(`/proc/${init}/task/${init}/children`).trim();
   const agent = children();
   assert.match(Deno.readTextFileSync(`/proc/${agent}/status`), /^Uid:\s65532\s.*^CapEff:\s0+$/ms);
+  // The state directory belongs to root, and the agent writes to it through its group.
+  const events = await shell("podman exec bascule bascule events --last 1000");
+  assert.match(events, /agent-started/);
+  assert.doesNotMatch(events, /file-exposed/);
   await shell(`nsenter -t ${init} -p sh -c 'sleep 0.2 &'`);
   await eventually("the orphan is reaped", () => children() === agent);
 

@@ -17,6 +17,8 @@ import type { StatusDocument, VolumeStatus } from "../../status/types.ts";
 
 /** An editor or a copy may replace the configuration file at any time. In milliseconds. */
 const REVIEW_INTERVAL = 5000;
+/** The suffix of an entry that is being replaced, as several are while the agent starts. */
+const DRAFT = /(\.new|(\.[\da-f-]{36})?~)$/;
 
 /** The private files of one node. */
 export class PrivateFiles {
@@ -73,9 +75,10 @@ export class PrivateFiles {
     this.#busy.add(path);
     try {
       // A missing or inaccessible file is reported by the code that needs it.
+      const kept = (info: Deno.FileInfo) => keptFor(info.gid) | ownGroupAccess(info);
       const exposure = () =>
         Deno.stat(path).then(
-          (info) => privateMode(info) === null ? null : privateMode(info, keptFor(info.gid)),
+          (info) => privateMode(info) === null ? null : privateMode(info, kept(info)),
           () => null,
         );
       const mode = await exposure();
@@ -106,12 +109,21 @@ export class PrivateFiles {
 }
 
 /**
+ * An agent without privileges reaches a file of another owner through its group, as it does the state
+ * directory of the container image. That access is its own, and not that of other users.
+ */
+function ownGroupAccess({ uid, gid }: Deno.FileInfo): number {
+  const needsGroup = Deno.uid() !== 0 && uid !== Deno.uid();
+  return needsGroup && gid === Deno.gid() ? 0o070 : 0;
+}
+
+/**
  * Returns the state directory, or only the agent's entries if the directory has other uses. Services
  * and clients must still reach what an administrator has placed there.
  */
 async function ownState({ paths: { state, runtime }, groups, volumes }: Config): Promise<string[]> {
   const entries = await Array.fromAsync(Deno.readDir(state)).catch(() => []);
-  const own = entries.filter(({ name }) => stateEntryOf(name) !== undefined);
+  const own = entries.filter(({ name }) => stateEntryOf(name.replace(DRAFT, "")) !== undefined);
   // These paths may not exist yet.
   const needed = [`${runtime}/`, groups, volumes.map((volume) => volume.export)];
   const isShared = own.length < entries.length || JSON.stringify(needed).includes(`${state}/`);
