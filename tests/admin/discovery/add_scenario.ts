@@ -208,11 +208,14 @@ assert.deepEqual(await reportedHomes("--data", "/home/bob", "--local", "/home"),
 assert.deepEqual(await reportedHomes("--local", "/home"), []);
 Deno.mkdirSync("/var/mail", { recursive: true });
 assert.deepEqual(await reportedHomes("--data", "/var/mail", "--local", "/home"), []);
-// Nobody was asked, because only administrators had a home.
-write("/etc/sudoers.d/all", "ann,bob ALL=(ALL) ALL\n");
+// Nobody is asked if only administrators have a home. /home may include those of the test's machine.
+const passwd = Deno.readTextFileSync("/etc/passwd");
+const owners = [...Deno.readDirSync("/home")]
+  .map(({ name }, n) => `owner${n}:x:${7000 + n}:5000::/home/${name}:/bin/sh\n`);
+write("/etc/passwd", passwd + owners.join(""));
 assert.deepEqual(await reportedHomes("--data", "/var/mail"), ["/home/fay"]);
 assert.deepEqual(await reportedHomes(), []);
-Deno.removeSync("/etc/sudoers.d/all");
+write("/etc/passwd", passwd);
 
 // Breaks when a group without a volume, or a service that cannot change its user, causes that question.
 assert.doesNotMatch(
