@@ -4,6 +4,7 @@ import type { Decision } from "../../protocol/decision.ts";
 import { electorateFor } from "../register/electorate.ts";
 import {
   abandonEarlyPrepare,
+  abandonFailedMint,
   isFree,
   needsRead,
   resumeProposal,
@@ -36,6 +37,8 @@ import { nextVolumeChange } from "./transition/volume_changes.ts";
 /** Continues a waiting proposal, or begins a new one. `decision` is null while a read is due. */
 export function driveProposals(state: ClusterState, group: Group, decision: Decision | null): void {
   const register = state.registers.get(group.register)!;
+  // An owner would only propose the same change again.
+  if (!isServing(group)) abandonFailedMint(state, register);
   if (group.phase === "stopping") prepareRelease(state, group, register);
   if (group.phase === "releasing") resumeProposal(state, register);
   // A reunion waits for claims, which change with heartbeats and with reports of the own replicas.

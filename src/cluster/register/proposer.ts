@@ -218,6 +218,19 @@ export function handleMinted(state: ClusterState, mint: PendingGeneration, unfit
   }
 }
 
+/**
+ * Fails an attempt that waits for a generation from a failed disk. Such a replica never answers, and
+ * the register could not be read until the attempt has timed out.
+ */
+export function abandonFailedMint(state: ClusterState, register: Register): void {
+  const { attempt } = register;
+  if (attempt?.phase !== "mint") return;
+  const volumes = [...attempt.minting].map((key) => key.split("\n")[0]!);
+  if (volumes.some((volume) => state.replicas.get(volume)?.disk === "Diskless")) {
+    fail(state, register, attempt, "unfit");
+  }
+}
+
 function mintKey({ volume, generation }: PendingGeneration): string {
   return `${volume}\n${generation}`;
 }
