@@ -93,8 +93,10 @@ export class Attachment {
   assign(assignment: Assignment): void {
     const before = this.#assignment;
     this.#assignment = assignment;
-    // After a crash, the Worker is replaced for the next epoch.
-    if (this.#worker === null && assignment.ticket?.epoch !== before?.ticket?.epoch) this.#revive();
+    // After a crash, the Worker is replaced for the next epoch or probe.
+    const isNewEpoch = assignment.ticket?.epoch !== before?.ticket?.epoch;
+    const isNewProbe = assignment.probes && !before?.probes;
+    if (this.#worker === null && (isNewEpoch || isNewProbe)) this.#revive();
     else if (assignment.primary?.node === before?.primary?.node) this.#direct(false);
     else {
       // The relay leaves the old Primary first, or it would report the new address as a failure.

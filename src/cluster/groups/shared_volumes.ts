@@ -30,6 +30,7 @@ import { evictIfLost } from "./eviction.ts";
 import { awaitsPrimary, handlePrerequisiteRestored, markFailed } from "./failures/failures.ts";
 import { holdsLease } from "./lease/lease.ts";
 import { nodeReports } from "./placement/group_location.ts";
+import { answerProbe, driveProbe, isProbing } from "./primary_probe.ts";
 import { endByForce } from "./stopping/stop_group.ts";
 
 /** Emits what has changed for the attachments of each shared volume. `read` begins a wanted read. */
@@ -44,6 +45,8 @@ export function driveSharedVolumes(
     const users = groupsUsing(state, volume);
     const own = users.find(({ config }) => config.candidates.includes(state.self.node));
     if (own !== undefined) {
+      const isServedRemotely = primary.phase === "idle" && mustAnswer(state, primary, volume);
+      driveProbe(state, own, volume, isServedRemotely);
       const assignment = assignmentOf(state, volume, primary, own);
       emitChanged(state, volume, { type: "assign", group: own.config.name, volume, assignment });
     }
@@ -74,6 +77,7 @@ export function handleAttachment(state: ClusterState, event: AttachmentEvent): v
   if (group === undefined) return;
   const { name } = group.config;
   if (event.type === "primaryReached") {
+    answerProbe(group, event.volume);
     if (isCutOff(group, event.volume)) handlePrerequisiteRestored(state, name);
     return;
   }
@@ -120,9 +124,14 @@ function assignmentOf(
   return {
     primary: served?.owner ? { node: served.owner.node, epoch: served.epoch } : null,
     ticket,
-    mustReach: mayGiveUp && mayBeWaiting(state, primary) && !isStalled(state, primary, volume),
-    probes: isCutOff(user, volume),
+    mustReach: mayGiveUp && mustAnswer(state, primary, volume),
+    probes: isCutOff(user, volume) || isProbing(user, volume),
   };
+}
+
+/** Whether the silence of the Primary would show that this node cannot reach it. */
+function mustAnswer(state: ReadonlyState, primary: ReadonlyGroup, volume: string): boolean {
+  return mayBeWaiting(state, primary) && !isStalled(state, primary, volume);
 }
 
 /**

@@ -64,6 +64,8 @@ export class Group implements HasLifecycle {
   leftoverEpoch: number | "sweeping" | null = null;
   /** The search for stray copies that must end before a resource starts. */
   search: Search | null = null;
+  /** By shared volume: since when `groups/primary_probe.ts` has waited for the Primary's answer. */
+  readonly primaryProbes = new Map<string, number | "answered">();
   /** By peer: since when it has been healthy. */
   readonly healthySince = new Map<string, number>();
   /** By peer: since when it has had a higher score than this node. */

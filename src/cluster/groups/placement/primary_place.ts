@@ -72,7 +72,7 @@ export function onlyUsefulNode(
 }
 
 /** Whether a ban may end as soon as its node reaches the Primary. */
-function needsPrimary(ban: GroupFailure | null): boolean {
+export function needsPrimary(ban: GroupFailure | null): boolean {
   return ban?.againIn !== undefined &&
     (ban.code === "attachment-lost" || ban.code === "start-timeout");
 }
