@@ -92,12 +92,18 @@ export const GROUP_CODES = {
     "A node has not reached another member of a GFS2 file system for 10 seconds, so access to " +
       "files may wait on all nodes.",
   ),
-  // The restart of an agent replaces its flusher, and a copy of data by `apply` may cause this.
-  "flush-behind": warning(
+  // A database's checkpoint on a slow disk causes this, and so may a copy of data by `apply`.
+  "flush-behind": planned(
     { update: "ignores", apply: "ignores", traits: [] },
+    LIMITS.step,
     "A mounted file system has not been flushed for 20 seconds, so a failover could lose the files " +
-      "that were written since. It also appears after a flush has met a write error, until the next " +
-      "mount or `bascule cleanup`.",
+      "that were written since.",
+  ),
+  // The restart of an agent replaces its flusher.
+  "flush-failed": warning(
+    { update: "ignores", apply: "ignores", traits: [] },
+    "A mounted file system cannot be flushed. After a write error, the problem remains until the " +
+      "next mount or `bascule cleanup`.",
   ),
   "resource-unknown": planned(
     { update: "stops", apply: "waits", traits: [] },

@@ -15,8 +15,10 @@ export interface Caveat {
   readonly unconfirmed?: string;
   /** Why the locks of a cluster file system cannot be granted. */
   readonly blocked?: string;
-  /** Why the files that were written to its file system may not have reached the disk. */
+  /** That the flushes of its file system are behind, although none has failed. */
   readonly unflushed?: string;
+  /** Why its file system cannot be flushed, or that written data were lost. */
+  readonly flushFailure?: string;
   /** Why a restart or a failover would lose data that it is writing now. */
   readonly risk?: string;
   readonly riskCause?: Cause;

@@ -62,6 +62,7 @@ const LOCAL: readonly (readonly [string, Change])[] = [
   ["DEGRADED resource-unknown:web", resource({ doubt: "systemd does not answer" })],
   ["DEGRADED locks-blocked:web", resource({ blocked: "node2 is unreachable on the lock network" })],
   ["DEGRADED flush-behind:web:node1", resource({ unflushed: "/srv has not been flushed" })],
+  ["DEGRADED flush-failed:web:node1", resource({ flushFailure: "the flusher cannot start" })],
   ["OK", { crashes: 2, ...resource({ recentRestarts: 2 }) }],
   ["DEGRADED agent-unstable:node1", { crashes: 3 }],
   ["DEGRADED resource-unstable:web:node1:process:s", resource({ recentRestarts: 3 })],
@@ -173,6 +174,12 @@ const SHARED: readonly (readonly [string, Change])[] = [
 
 Deno.test("each condition is exactly one problem", () => {
   for (const [expected, change] of [...LOCAL, ...SHARED]) assert.equal(ids(change), expected);
+});
+
+// Breaks when a database's checkpoint on a slow disk wakes an administrator.
+Deno.test("a slow flush is no alarm at first, but a failed one is", () => {
+  assert.equal(isAlarm(first(resource({ unflushed: "/srv has not been flushed" }))), false);
+  assert.equal(isAlarm(first(resource({ flushFailure: "files may be damaged" }))), true);
 });
 
 Deno.test("the forecast names the unreplicated guest state that a failover would lose", () => {

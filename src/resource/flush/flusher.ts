@@ -17,6 +17,7 @@
 import { errorMessage } from "../../base/errors.ts";
 import { every } from "../../os/process/periodic.ts";
 import { runningMs } from "../../os/process/running_time.ts";
+import type { Caveat } from "../caveat.ts";
 import { spawnJob } from "../process/job.ts";
 import { FlusherProcess } from "./flusher_process.ts";
 import type { FlushOrder, FlushReport } from "./messages.ts";
@@ -38,10 +39,12 @@ export interface FlushedMount extends Omit<FlushOrder, "id"> {
   log(level: "info" | "warning", text: string): void;
 }
 
+/** Why written files may not have reached the disk. It is empty if there is no reason. */
+export type FlushProblem = Pick<Caveat, "unflushed" | "flushFailure">;
+
 /** The flushes of one mount. Disposing of this ends them, except for one that is in progress. */
 export interface Flushing extends Disposable {
-  /** Why written files may not have reached the disk, if there is a reason. */
-  problem(): string | undefined;
+  problem(): FlushProblem;
   /** An administrator has seen the report of a write error. */
   acknowledge(): void;
 }
@@ -143,7 +146,7 @@ function takeReport(entry: Entry | undefined, report: FlushReport): void {
   const { age, error, writeErrors, isTimerOnly } = report;
   if (writeErrors > 0 && !entry.hadWriteError) {
     entry.hadWriteError = true;
-    entry.mount.log("warning", problemOf(entry)!);
+    entry.mount.log("warning", problemOf(entry).flushFailure!);
   }
   if (age !== undefined) entry.flushedAt = runningMs() - age;
   // A new process has no result before its first flush.
@@ -161,11 +164,13 @@ function setError(entry: Entry, error: string | undefined): void {
   if (isNew) entry.mount.log("warning", `a flush has failed: ${error}`);
 }
 
-function problemOf({ order, flushedAt, error, hadWriteError }: Entry): string | undefined {
+function problemOf({ order, flushedAt, error, hadWriteError }: Entry): FlushProblem {
   if (hadWriteError) {
-    return `the kernel could not write some data of ${order.path}, so files may be damaged`;
+    const loss = `the kernel could not write some data of ${order.path}, so files may be damaged`;
+    return { flushFailure: loss };
   }
-  if (runningMs() - flushedAt < BEHIND_MS) return undefined;
-  const cause = error ?? "its disk is too slow or does not respond";
-  return `${order.path} has not been flushed for more than ${BEHIND_MS / 1000} s: ${cause}`;
+  if (runningMs() - flushedAt < BEHIND_MS) return {};
+  const lag = `${order.path} has not been flushed for more than ${BEHIND_MS / 1000} s`;
+  if (error !== undefined) return { flushFailure: `${lag}: ${error}` };
+  return { unflushed: `${lag}: its disk is too slow or does not respond` };
 }

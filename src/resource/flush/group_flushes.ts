@@ -6,7 +6,7 @@ import type { ResourceConfig } from "../../config/types.ts";
 import { deviceOf, type Mount, mountTable } from "../../os/disk/mount_table.ts";
 import { withTimeout } from "../../os/process/timers.ts";
 import type { Member, ResourceContext, ResourceKind } from "../kind.ts";
-import type { Flusher, Flushing } from "./flusher.ts";
+import type { Flusher, Flushing, FlushProblem } from "./flusher.ts";
 import { permitOf, revoke } from "./permit.ts";
 
 /** How long the forced stop of a script or a unit waits for a flush, in milliseconds. */
@@ -72,10 +72,10 @@ export class GroupFlushes {
     return forced ? withTimeout(FORCED_WAIT_MS, wait, signal) : wait(signal);
   }
 
-  /** Why the written files of a resource may not have reached the disk, if there is a reason. */
-  problemOf(kind: ResourceKind): string | undefined {
+  problemOf(kind: ResourceKind): FlushProblem {
     const started = this.#started.get(kind);
-    return started?.failure ?? started?.flushing?.problem();
+    if (started?.failure !== undefined) return { flushFailure: started.failure };
+    return started?.flushing?.problem() ?? {};
   }
 
   /** Ends the reports of past write errors. */

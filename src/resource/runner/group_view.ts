@@ -38,8 +38,7 @@ export function statusesOf(
   return members.map((member, index) => {
     const { config: { id, kind }, kind: resource } = member;
     const status = runner.status(index);
-    const unflushed = flushes.problemOf(resource);
-    const known = { ...resource.caveat?.(), ...(unflushed !== undefined && { unflushed }) };
+    const known = { ...resource.caveat?.(), ...flushes.problemOf(resource) };
     const caveat = shownCaveat(known, status.state === "running");
     const test = status.state === "running" && health.hasPassed(member) && { healthPassed: true };
     return { id, kind, ...status, ...caveat, ...test, ...(status.failure && evidence.output(id)) };

@@ -249,9 +249,10 @@ function groupFindings(group: GroupStatus, node: string): Finding[] {
     ...resources.flatMap(({ id, blocked }) =>
       blocked === undefined ? [] : [found("locks-blocked", name, `${id}: ${blocked}`)]
     ),
-    ...resources.flatMap(({ unflushed }) =>
-      unflushed === undefined ? [] : [found("flush-behind", name, unflushed)]
-    ),
+    ...resources.flatMap(({ flushFailure, unflushed }) => [
+      ...(flushFailure ? [found("flush-failed", name, flushFailure)] : []),
+      ...(unflushed ? [found("flush-behind", name, unflushed)] : []),
+    ]),
     ...resources.flatMap(({ id, doubt }) =>
       doubt === undefined ? [] : [found("resource-unknown", name, `${id}: ${doubt}`)]
     ),

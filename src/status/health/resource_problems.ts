@@ -85,22 +85,28 @@ export function unconfirmedAddresses(survey: Survey, { name }: GroupStatus): Pro
 
 /** Returns a problem for each node on which the flushes of the group's mounts fail or lag. */
 export function unflushedMounts(survey: Survey, { name }: GroupStatus): Problem[] {
-  const byNode = Map.groupBy(survey.reports("flush-behind", name), ({ node }) => node);
-  return Array.from(byNode, ([node, reports]) =>
-    problem("flush-behind", "group", name, {
-      at: node,
-      summary: `Written files of group ${name} may not have reached the disk on ${node}`,
-      details: reports.map(({ detail }) => detail),
-      consequence: `If ${node} fails now, recent files are lost unless their programs called fsync`,
-      remedies: [
-        remedy("If the flushes are behind", manual(node, "Remove the cause, or reduce the writes")),
-        remedy(
-          "After a write error",
-          manual(node, 'Fix the cause that "dmesg" shows, and check the recently written files'),
-          run(node, "Clear the warning", `bascule cleanup ${name}`),
-        ),
-      ],
-    }));
+  const problemsOf = (code: "flush-failed" | "flush-behind", remedyOn: (node: string) => Remedy) =>
+    Array.from(
+      Map.groupBy(survey.reports(code, name), ({ node }) => node),
+      ([node, reports]) =>
+        problem(code, "group", name, {
+          at: node,
+          summary: `Written files of group ${name} may not have reached the disk on ${node}`,
+          details: reports.map(({ detail }) => detail),
+          consequence:
+            `If ${node} fails now, recent files are lost unless their programs called fsync`,
+          remedies: [remedyOn(node)],
+        }),
+    );
+  const repair = (node: string) =>
+    remedy(
+      "Repair the flushes",
+      manual(node, 'Fix the cause, which "dmesg" may show, and check the recently written files'),
+      run(node, "After a write error, clear the warning", `bascule cleanup ${name}`),
+    );
+  const relief = (node: string) =>
+    remedy("If the delay continues", manual(node, "Check the disks, or reduce the writes"));
+  return [...problemsOf("flush-failed", repair), ...problemsOf("flush-behind", relief)];
 }
 
 /** Returns a problem if the members of a GFS2 file system do not reach each other. */

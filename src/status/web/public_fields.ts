@@ -206,6 +206,7 @@ export const REDUCED_FIELDS: Readonly<Record<string, Readonly<Record<string, Red
     transition: sentence,
     blocked: sentence,
     unflushed: sentence,
+    flushFailure: sentence,
     risk: sentence,
   },
   "groups.failures.*": { output: noLines },

@@ -163,7 +163,7 @@ diskTest(
   "ext4",
   (site) =>
     withGroups(site.directory, [[mountOf(site)]], async ({ runner }) => {
-      const problem = () => runner.resources()[0]!.unflushed;
+      const problem = () => runner.resources()[0]!.flushFailure;
       const pid = await flusher();
       await Deno.writeTextFile(`${site.path}/file`, "first");
       await survives(site, "file", "first");

@@ -110,6 +110,7 @@ long(diskTest)("a bind mount of the resource agent Filesystem is not flushed", "
     await sleep(1500);
     assert.deepEqual(namesIn(site.directory).filter((name) => name.startsWith("flush.")), []);
     assert.equal(group.runner.resources()[0]!.unflushed, undefined);
+    assert.equal(group.runner.resources()[0]!.flushFailure, undefined);
     assert.ok(await stop(group));
   });
 }, [FILESYSTEM]);
