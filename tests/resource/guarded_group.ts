@@ -8,7 +8,8 @@ import { boottimeMs } from "../../src/os/clock.ts";
 import { GroupRunner } from "../../src/resource/runner/group_runner.ts";
 import { GroupGuard } from "../../src/resource/guard/group_guard.ts";
 import { compileLauncher } from "../../tools/compile/executable_file.ts";
-import { eventually, testContext } from "./fixtures.ts";
+import { until } from "../wait.ts";
+import { testContext } from "./fixtures.ts";
 
 let launcher: Promise<Uint8Array> | undefined;
 
@@ -72,7 +73,8 @@ export class GuardedGroup {
   /** Waits for a line with this prefix, and removes and returns it. */
   async waitFor(start: string): Promise<string> {
     const find = () => this.said.findIndex((line) => line.startsWith(start));
-    await eventually(start, () => find() >= 0).catch((cause) => {
+    // The wait must outlast the timeouts of the resources, within which a slow start is correct.
+    await until(start, () => find() >= 0).catch((cause) => {
       throw new Error(this.said.join("\n"), { cause });
     });
     return this.said.splice(find(), 1)[0]!;
