@@ -35,7 +35,26 @@ async function awaitRetries(cluster: Cluster): Promise<void> {
   await cluster.until("two retries", () => lines(cluster, "starts").length >= starts + 2);
 }
 
-function withFullVolume(body: (cluster: Cluster) => Promise<void>): () => Promise<void> {
+/**
+ * Shows the volume's files on the path `files` of both nodes, through a `mount` resource. The agent
+ * does not know what a script has mounted, and therefore does not search for its users.
+ */
+function addMountResource(cluster: Cluster): void {
+  const { directory } = cluster.network;
+  for (const name of ["source", "files"]) Deno.mkdirSync(`${directory}/${name}`);
+  const source = `{ kind = "command", name = "source", start = ${
+    shell("mount --bind mnt ../source")
+  }, stop = ${shell("! mountpoint -q ../source || umount ../source")}, status = ${
+    shell("mountpoint -q ../source || exit 3")
+  } }`;
+  const mount = `{ kind = "mount", path = "${directory}/files", bind = "${directory}/source" }`;
+  cluster.reconfigure([FILES, [FILES, source, mount].join()]);
+}
+
+function withFullVolume(
+  body: (cluster: Cluster) => Promise<void>,
+  prepare?: (cluster: Cluster) => void,
+): () => Promise<void> {
   const options = { sizeMiB: 16, deadtime: RESTART_DEADTIME, resources: RESOURCES };
   return () =>
     withCluster(options, async (cluster) => {
@@ -46,6 +65,7 @@ function withFullVolume(body: (cluster: Cluster) => Promise<void>): () => Promis
         `[hooks]\nrole = { on = ["active", "passive", "fault"], command = ["/bin/sh", "-c", "${hook}"] }
         [groups.web]`,
       ]);
+      prepare?.(cluster);
       for (const node of [alpha, beta]) await keepMounts(node);
       await cluster.start();
       // The service must have run for longer on alpha than it can appear to run on beta.
@@ -102,7 +122,7 @@ long(e2eTest)(
   withFullVolume(async (cluster) => {
     const { alpha, beta } = cluster;
     const epoch = await cluster.epoch(alpha);
-    const { code } = await inside(alpha, `cd mnt && sleep ${TURN / 1000 + 10}`);
+    const { code } = await inside(alpha, `cd ../files && sleep ${TURN / 1000 + 10}`);
     assert.deepEqual([code, await cluster.epoch(alpha)], [0, epoch]);
     // The shell has earned alpha a second turn.
     await sleep(TURN / 2);
@@ -110,7 +130,7 @@ long(e2eTest)(
       return (await inside(beta, "test -e mnt/filler")).code === 0;
     });
     await repair(cluster, beta);
-  }),
+  }, addMountResource),
 );
 
 /** The service exits at once on a node that has the file `broken`, which ends it too. */
