@@ -112,19 +112,26 @@ long(siteTest)("a run undoes itself after a hangup, and while nobody reads", asy
 
 long(siteTest)("Ctrl-C offers the undo, and a second run can wait for the first", async (admin) => {
   await setUp(admin);
-  await admin.edit(HARMLESS);
+  // The new resource starts only after the offer, so that the run cannot end before the Ctrl-C.
+  const edit = async () => {
+    await admin.edit(HARMLESS);
+    await admin.edit(`s|"systemd:app"|&, ${RESOURCE}|`);
+    const gate = "test $1 != start || until test -e /run/go; do sleep 0.05; done";
+    await admin.sh("node1", write(SCRIPT, `${gate}; ${GOOD}`));
+  };
+  await edit();
   await admin.sh("node1", TERMINALS);
   const interrupted = async (answer: string) =>
     (await admin.site.run(
       "node1",
-      `: >/run/log
-      { ${awaits("^\\[.*push")}; printf '\\003'; ${awaits("Undo the run")}; ${answer}
+      `: >/run/log; rm -f /run/go
+      { ${awaits("^\\[.*push")}; printf '\\003'; ${awaits("Undo the run")}; : >/run/go; ${answer}
       } | BASCULE_AUTHOR=ann script -qfec 'exec bascule apply --yes' /run/log`,
     )).stdout;
   assert.match(await interrupted("echo yes"), /previous configuration was restored/);
   await admin.sh("node2", `! grep 7m ${FILE}`);
 
-  await admin.edit(HARMLESS);
+  await edit();
   const second = "ssh -n 10.88.0.2 bascule apply --yes";
   const stdout = await interrupted(
     `${second} >/run/refused 2>&1 || :; : >/run/second; ${second} --wait 2m >/run/second 2>&1 &
