@@ -122,7 +122,9 @@ siteTest("the dashboard lists every outage, and leads to the older ones", async 
   await shown(page, "h1", "all outages and events");
   const outages = await texts(page, ".outage");
   assert.equal(outages.filter((text) => text.includes("Switchover from")).length, 10);
-  assert.match(outages.at(-1)!, /planned.*an administrator stopped it/);
+  // The first request after the first start may be refused, because the service is not listening yet.
+  const isEarly = /because the requests to its endpoint failed/.test(outages.at(-1)!);
+  assert.match(outages.at(isEarly ? -2 : -1)!, /planned.*an administrator stopped it/);
   assert.deepEqual(outages.filter((text) => /agent on node1 restarted/.test(text)), []);
   await page.getByRole("link", { name: "Show the present state" }).click();
 
