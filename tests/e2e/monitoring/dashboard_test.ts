@@ -214,6 +214,8 @@ siteTest("the dashboard states an outage in which no data node was running", asy
 
   // A page that is loaded while the agent hangs must recover without a reload.
   witness.pause();
+  // The status port still answers from its cache for a moment.
+  await shown(page, "#stale", "The agent has not answered");
   await page.reload();
   await shown(page, "#stale", "This page keeps trying");
   witness.resume();
