@@ -11,7 +11,10 @@ import type { Node } from "../node.ts";
 
 /** It exits when it cannot write, so each of its starts appears to succeed. */
 const SERVICE = `basename "$PWD" >>../starts
-while head -c 8192 /dev/zero >>mnt/log; do sleep 0.2; done; exit 1`;
+while flock writing head -c 8192 /dev/zero >>mnt/log; do sleep 0.2; done; exit 1`;
+/** The lock delays the service's failure, because its stop could not unmount a volume that is being filled. */
+const FILL =
+  "flock writing sh -c 'cat /dev/zero >mnt/filler; sync -f mnt; cat /dev/zero >>mnt/filler'";
 const RESOURCES = [
   FILES,
   `{ kind = "process", name = "app", command = ${shell(SERVICE)}, restarts = 0 }`,
@@ -31,8 +34,9 @@ async function awaitRetries(cluster: Cluster): Promise<void> {
     const group = await cluster.witness.group();
     return group?.state === "failed" && group.owner === "alpha" && "beta" in group.failed!;
   });
-  const starts = lines(cluster, "starts").length;
-  await cluster.until("two retries", () => lines(cluster, "starts").length >= starts + 2);
+  const starts = () => lines(cluster, "starts").filter((node) => node === "alpha").length;
+  const before = starts();
+  await cluster.until("two retries on alpha", () => starts() >= before + 2);
 }
 
 /**
@@ -73,7 +77,7 @@ function withFullVolume(
         const { stdout } = await inside(alpha, "find ../starts -not -newermt '3 seconds ago'");
         return stdout !== "";
       });
-      await inside(alpha, "cat /dev/zero >mnt/filler; sync -f mnt; cat /dev/zero >>mnt/filler");
+      await inside(alpha, FILL);
       await awaitRetries(cluster);
       await body(cluster);
     });
